@@ -45,7 +45,7 @@ impl Activity for ReadGates {
     type Output = Gates;
 
     fn summary(&self) -> String {
-        "read which acknowledgements the next minor release needs".to_owned()
+        "read the acknowledgements that the next minor release requires".to_owned()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Gates, ActivityError> {
@@ -154,7 +154,7 @@ impl AcknowledgeGate {
             Some(text) if *text == self.gate.text => Ok(()),
             Some(_) => {
                 let message =
-                    format!("the text of {} changed since it was approved; read it again and approve anew", self.gate.key);
+                    format!("the text of {} changed after it was approved; read it and approve it again", self.gate.key);
                 Err(ActivityError::permanent("gate-changed", message))
             }
             None => {

@@ -72,6 +72,15 @@ trait Watched: View + kube::Resource<Scope = kube::core::ClusterResourceScope> {
         &[]
     }
 
+    /// Works out what is asked of the object for every picture; nobody changes it any more.
+    fn settle(&mut self) {}
+
+    /// Whether the same nodes are in the same pools with `other` in place of this one.
+    fn sorts_like(&self, other: &Self) -> bool {
+        let _ = other;
+        true
+    }
+
     /// What else follows from a change of the objects.
     fn derive(snapshot: &mut Snapshot, now: Timestamp) {
         let _ = (snapshot, now);
@@ -115,6 +124,10 @@ impl Watched for MachineConfigPool {
         &mut snapshot.watches.pools
     }
 
+    fn sorts_like(&self, other: &Self) -> bool {
+        self.spec.node_selector == other.spec.node_selector
+    }
+
     fn dated(&self) -> &[Condition] {
         self.conditions()
     }
@@ -127,6 +140,14 @@ impl Watched for Node {
 
     fn state(snapshot: &mut Snapshot) -> &mut WatchState {
         &mut snapshot.watches.nodes
+    }
+
+    fn settle(&mut self) {
+        Self::settle(self);
+    }
+
+    fn sorts_like(&self, other: &Self) -> bool {
+        self.metadata.labels == other.metadata.labels
     }
 
     /// A drain's begin stands nowhere but in the cordon's taint, and not always there.
@@ -164,8 +185,8 @@ async fn follow<K: Watched>(link: Arc<Link>, board: Arc<watch::Sender<Snapshot>>
     }
 }
 
-/// Something that happens to the objects of a snapshot.
-type Change<'a, K> = dyn FnMut(&mut BTreeMap<String, Arc<K>>) + 'a;
+/// Something that happens to the objects of a snapshot; says whether nodes may be in other pools since.
+type Change<'a, K> = dyn FnMut(&mut BTreeMap<String, Arc<K>>) -> bool + 'a;
 
 fn take<K: Watched>(
     link: &Link,
@@ -175,13 +196,16 @@ fn take<K: Watched>(
 ) {
     let keep = |mut object: K| {
         object.meta_mut().managed_fields = None;
+        object.settle();
         object.dated().iter().filter_map(Condition::since).for_each(|at| link.time.note_event(at));
         (object.name().to_owned(), Arc::new(object))
     };
     let publish = |change: &mut Change<K>| {
         let now = link.time.at(link.clock.now());
         board.send_modify(|snapshot| {
-            change(Arc::make_mut(K::objects(snapshot)));
+            if change(Arc::make_mut(K::objects(snapshot))) {
+                snapshot.sort_nodes();
+            }
             *K::state(snapshot) = WatchState { as_of: Some(now), trouble: None };
             K::derive(snapshot, now);
         });
@@ -191,13 +215,16 @@ fn take<K: Watched>(
         watcher::Event::InitApply(object) => listed.extend([keep(object)]),
         watcher::Event::InitDone => {
             link.refusals.note_granted(&call_on::<K>("list", None, None));
-            publish(&mut |objects| *objects = std::mem::take(listed));
+            publish(&mut |objects| {
+                *objects = std::mem::take(listed);
+                true
+            });
         }
         watcher::Event::Apply(object) => {
             let (name, object) = keep(object);
-            publish(&mut |objects| drop(objects.insert(name.clone(), object.clone())));
+            publish(&mut |objects| objects.insert(name.clone(), object.clone()).is_none_or(|before| !before.sorts_like(&object)));
         }
-        watcher::Event::Delete(object) => publish(&mut |objects| drop(objects.remove(object.name()))),
+        watcher::Event::Delete(object) => publish(&mut |objects| objects.remove(object.name()).is_some()),
     }
 }
 

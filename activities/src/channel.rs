@@ -116,7 +116,7 @@ impl Activity for AwaitUpdatesRetrieved {
     fn summary(&self) -> String {
         match &self.offers {
             Some(release) => format!("wait until channel {} offers {}", self.channel, release.title()),
-            None => format!("wait until the updates of channel {} are read", self.channel),
+            None => format!("wait until the updates in channel {} are loaded", self.channel),
         }
     }
 

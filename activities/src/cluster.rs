@@ -16,7 +16,7 @@ use crate::connect::ConnectError;
 use crate::connect::refusal::{ASK_AGAIN, will_pass};
 use crate::error::{Call, CallError, Failure};
 use crate::hosts::Hosts;
-use crate::ids::ClusterId;
+use crate::ids::{ClusterId, PoolName};
 use crate::limiter::{CallBudget, Limiter};
 use crate::link::{Link, Source};
 use crate::openstack::{CloudAccess, Clouds};
@@ -35,6 +35,7 @@ pub struct Cluster {
     is_openshift: bool,
     cache: OnceLock<Cache>,
     files: OnceLock<PathBuf>,
+    left_paused: OnceLock<Vec<PoolName>>,
     pub(crate) clouds: Clouds,
 }
 
@@ -101,7 +102,7 @@ impl Cluster {
     /// No cluster: for commands that need to know what activities are and reach nothing. Whatever is asked of it fails.
     pub fn absent() -> Self {
         let nobody = tower::service_fn(|_: Request<kube::client::Body>| async {
-            Err::<http::Response<kube::client::Body>, _>(std::io::Error::other("this command reaches no cluster"))
+            Err::<http::Response<kube::client::Body>, _>(std::io::Error::other("this command has no connection to a cluster"))
         });
         let client = kube::Client::new(nobody, "default");
         let link = Link::new(Source::Given, client, Limiter::new(None), Arc::new(SystemClock));
@@ -111,6 +112,7 @@ impl Cluster {
             is_openshift: false,
             cache: OnceLock::new(),
             files: OnceLock::new(),
+            left_paused: OnceLock::new(),
             clouds: Clouds::default(),
         }
     }
@@ -124,7 +126,8 @@ impl Cluster {
         };
         let Identity { id, is_openshift } = id.ok_or_else(|| ConnectError::Nameless { server: link.address.clone() })?;
         let clouds = Clouds::new(cloud);
-        Ok(Self { link: Arc::new(link), id, is_openshift, cache: OnceLock::new(), files: OnceLock::new(), clouds })
+        let (cache, files, left_paused) = (OnceLock::new(), OnceLock::new(), OnceLock::new());
+        Ok(Self { link: Arc::new(link), id, is_openshift, cache, files, left_paused, clouds })
     }
 
     /// The cluster's id.
@@ -137,10 +140,19 @@ impl Cluster {
         self.files.get_or_init(|| dir);
     }
 
+    /// Says which pools earlier runs of our journal left paused; the first word holds.
+    pub fn remember_left_paused(&self, pools: Vec<PoolName>) {
+        self.left_paused.get_or_init(|| pools);
+    }
+
+    /// The pools that earlier runs of our journal left paused, for the run that continues.
+    pub fn left_paused(&self) -> &[PoolName] {
+        self.left_paused.get().map(Vec::as_slice).unwrap_or_default()
+    }
+
     /// Where this machine keeps what runs copy from the cluster.
     pub fn files(&self) -> Result<&Path, ActivityError> {
-        let nowhere =
-            || ActivityError::permanent("no-place", "this worker was given no folder for copies; name a journal with --journal");
+        let nowhere = || ActivityError::permanent("no-place", "there is no folder for backups; choose a journal with --journal");
         self.files.get().map(PathBuf::as_path).ok_or_else(nowhere)
     }
 

@@ -43,10 +43,10 @@ pub(crate) async fn run(program: &Path, arguments: &[String]) -> Result<(), Acti
             return Err(ActivityError::permanent("command-failed", format!("{name} could not be started: {cause}")));
         }
         Err(Failure::TimedOut(limit)) => {
-            let message = format!("{name} did not end within {} min and was stopped", limit.as_secs() / 60);
+            let message = format!("{name} did not finish within {} min and was stopped", limit.as_secs() / 60);
             return Err(ActivityError::unknown("timeout", message));
         }
-        Err(otherwise) => format!("how {name} ended is not known: {otherwise:?}"),
+        Err(otherwise) => format!("the outcome of {name} is unknown: {otherwise:?}"),
     };
     Err(ActivityError::unknown("command-failed", message))
 }
@@ -79,7 +79,7 @@ pub(crate) fn tail(text: &str) -> &str {
     let text = text.trim();
     let begin = text.len().saturating_sub(TAIL);
     let begin = (begin..text.len()).find(|index| text.is_char_boundary(*index)).unwrap_or(begin);
-    if text.is_empty() { "it said nothing" } else { &text[begin..] }
+    if text.is_empty() { "it printed nothing" } else { &text[begin..] }
 }
 
 /// Makes a directory that only its owner may look into.
@@ -89,7 +89,7 @@ pub(crate) async fn make_private(directory: &Path) -> Result<(), ActivityError> 
     #[cfg(unix)]
     builder.mode(0o700);
     builder.create(directory).await.map_err(|error| {
-        ActivityError::permanent("unwritable-directory", format!("directory {} can't be made: {error}", directory.display()))
+        ActivityError::permanent("unwritable-directory", format!("directory {} can't be created: {error}", directory.display()))
     })
 }
 
@@ -128,7 +128,7 @@ pub(crate) mod tests {
         };
         check("test \"$1\" = 'a b'", Ok(())).await;
         check("echo no such image >&2; exit 3", Err("tool failed (exit status: 3): no such image")).await;
-        check("exit 1", Err("tool failed (exit status: 1): it said nothing")).await;
+        check("exit 1", Err("tool failed (exit status: 1): it printed nothing")).await;
         check("head -c 300000 /dev/zero; head -c 300000 /dev/zero >&2", Ok(())).await;
     }
 }

@@ -41,13 +41,13 @@ pub enum ConnectError {
         cause: String,
     },
     /// No context was named and none is current.
-    #[error("the kubeconfig has no current context; choose one of {} with --context", choices(there))]
+    #[error("the kubeconfig has no current context; {}", choices(there))]
     NoContext {
         /// The contexts that it has.
         there: Vec<String>,
     },
     /// The context does not exist.
-    #[error("the kubeconfig has no context {name:?}; choose one of {} with --context", choices(there))]
+    #[error("the kubeconfig has no context {name:?}; {}", choices(there))]
     UnknownContext {
         /// The one asked for.
         name: String,
@@ -71,7 +71,7 @@ pub enum ConnectError {
         cause: String,
     },
     /// The server's certificate is not trusted.
-    #[error("the API server {server} does not prove its identity: {cause}; check the kubeconfig's certificate-authority")]
+    #[error("the API server {server} is not trusted: {cause}; {advice}", advice = certificate::advice(cause))]
     Tls {
         /// Its address.
         server: String,
@@ -96,7 +96,7 @@ pub enum ConnectError {
         permission: String,
     },
     /// The server names neither a ClusterVersion nor a namespace `kube-system`.
-    #[error("{server} tells no id of its cluster: it has no namespace kube-system; choose another context with --context")]
+    #[error("{server} has no cluster id: its namespace kube-system is missing; choose another context with --context")]
     Nameless {
         /// The server's address.
         server: String,
@@ -109,7 +109,8 @@ pub enum ConnectError {
     },
     /// The run belongs to another cluster.
     #[error(
-        "this run belongs to cluster {expected}, but the kubeconfig leads to cluster {found}; choose that cluster's context with --context"
+        "this run belongs to cluster {expected}, but the kubeconfig leads to cluster {found}; \
+         choose the run's cluster with --context"
     )]
     OtherCluster {
         /// The id that the run is bound to.
@@ -128,7 +129,10 @@ pub enum ConnectError {
 }
 
 fn choices(there: &[String]) -> String {
-    if there.is_empty() { "(it has none)".to_owned() } else { there.join(", ") }
+    if there.is_empty() {
+        return "it has none at all: log in with `oc login`, or name another file with --kubeconfig".to_owned();
+    }
+    format!("choose one of {} with --context", there.join(", "))
 }
 
 impl ConnectError {
@@ -153,6 +157,11 @@ impl ConnectError {
 }
 
 impl Connection {
+    /// The names of the contexts that the kubeconfig has; none if it can't be read.
+    pub fn contexts(&self) -> Vec<String> {
+        Kubeconfig::read(self).map(|kubeconfig| kubeconfig.context_names()).unwrap_or_default()
+    }
+
     fn access(&self) -> Result<Access, ConnectError> {
         Access::to(Kubeconfig::read(self)?.target(self.context.as_deref())?)
     }
@@ -222,6 +231,7 @@ async fn fresh_client(connection: &Connection) -> Result<Client, ConnectError> {
 }
 
 mod access;
+pub(crate) mod certificate;
 mod kubeconfig;
 pub(crate) mod login;
 mod plugin;

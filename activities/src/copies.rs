@@ -31,7 +31,8 @@ impl Cluster {
         let sha256 = hex(&digest(&SHA256, text.as_bytes()));
         let path = folder.join(format!("{name}-{}.json", &sha256[..16]));
         write(&folder, &path, text).await.map_err(|error| {
-            let message = format!("{} can't be written: {error}; make room or name another journal, then retry", path.display());
+            let message =
+                format!("{} can't be written: {error}; free up space or choose another journal, then retry", path.display());
             ActivityError::transient("backup-not-written", message)
         })?;
         Ok(Kept { path: path.display().to_string(), sha256 })
@@ -42,7 +43,7 @@ impl Cluster {
 pub(crate) async fn make_folder(files: &Path, folder: &str) -> Result<PathBuf, ActivityError> {
     let below = Path::new(folder);
     if below.components().any(|part| !matches!(part, Component::Normal(_))) {
-        let message = format!("{folder:?} names no folder below {}; plan again", files.display());
+        let message = format!("{folder:?} is not a folder below {}; plan again", files.display());
         return Err(ActivityError::permanent("bad-folder", message));
     }
     let folder = files.join(below);

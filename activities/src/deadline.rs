@@ -87,7 +87,7 @@ impl Activity for ReadDeadlines {
     type Output = Vec<Deadline>;
 
     fn summary(&self) -> String {
-        "read when certificates end and how long pools may stay paused".to_owned()
+        "read when certificates expire and how long pools may stay paused".to_owned()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<Deadline>, ActivityError> {
@@ -113,7 +113,7 @@ const KUBELET_SIGNER: &str = "kube-apiserver-to-kubelet-signer";
 
 /// Signers whose end cuts nodes off from the API server or the API server from nodes: where, which, and what then happens.
 const SIGNERS: [(&str, &str, &str); 3] = [
-    ("openshift-kube-apiserver-operator", KUBELET_SIGNER, "kubelets refuse the API server: no logs, exec, debug or attach"),
+    ("openshift-kube-apiserver-operator", KUBELET_SIGNER, "kubelets reject the API server: no logs, exec, debug or attach"),
     (
         "openshift-kube-apiserver-operator",
         "loadbalancer-serving-signer",
@@ -122,7 +122,7 @@ const SIGNERS: [(&str, &str, &str); 3] = [
     (
         "openshift-kube-controller-manager-operator",
         "csr-signer-signer",
-        "kubelets get no new certificates: nodes become NotReady as theirs end",
+        "kubelets get no new certificates: nodes become NotReady as theirs expire",
     ),
 ];
 
@@ -151,7 +151,7 @@ pub(crate) fn synced(version: &ClusterVersion) -> bool {
 fn end_of_signer(signer: &TlsSecret) -> Option<Deadline> {
     let (namespace, name, consequence) = SIGNERS.into_iter().find(|(_, name, _)| *name == signer.name())?;
     Some(Deadline {
-        what: format!("signer {name} ends"),
+        what: format!("signer {name} expires"),
         at: signer.not_after()?.into(),
         source: format!("secret {name} in {namespace}, auth.openshift.io/certificate-not-after"),
         consequence: consequence.to_owned(),
@@ -162,28 +162,28 @@ fn end_of_signer(signer: &TlsSecret) -> Option<Deadline> {
 fn rotations(signer: &TlsSecret, paused: &[PausedPool]) -> Vec<Deadline> {
     let Some(ends) = signer.not_after().map(Timestamp::from) else { return Vec::new() };
     let begun = signer.not_before().map_or_else(|| before(ends, SIGNER_LIFE), Timestamp::from);
-    let consequence = "until 4.12, nodes of paused pools don't learn of the new signer: their kubelets refuse the API server";
+    let consequence = "up to 4.12, nodes in paused pools don't get the new signer: their kubelets reject the API server";
     let next = Deadline {
-        what: format!("signer {KUBELET_SIGNER} is replaced"),
+        what: format!("signer {KUBELET_SIGNER} is rotated"),
         at: begun.plus(ends.since(begun) / 5 * 4),
-        source: "four fifths of the life of its certificate: day 292 of 365".to_owned(),
+        source: "at 80% of its certificate's lifetime: day 292 of 365".to_owned(),
         consequence: consequence.to_owned(),
     };
     let missed = paused.iter().filter(|pool| pool.since < begun).map(|pool| Deadline {
-        what: format!("pool {} missed the replacement of signer {KUBELET_SIGNER}", pool.pool),
+        what: format!("pool {} missed the rotation of signer {KUBELET_SIGNER}", pool.pool),
         at: begun,
-        source: format!("the signer is from {}, the pool is paused since {}", day(begun), day(pool.since)),
-        consequence: "its kubelets refuse the API server until it is unpaused: no logs, exec, debug or attach".to_owned(),
+        source: format!("the signer is from {}, the pool has been paused since {}", day(begun), day(pool.since)),
+        consequence: "its kubelets reject the API server until it is unpaused: no logs, exec, debug or attach".to_owned(),
     });
     std::iter::once(next).chain(missed).collect()
 }
 
 fn pause_limit(paused: &PausedPool) -> Deadline {
     Deadline {
-        what: format!("pool {} is paused for 60 days", paused.pool),
+        what: format!("pool {} has been paused for 60 days", paused.pool),
         at: paused.since.plus(PAUSE_LIMIT),
         source: format!("the vendor's limit for an EUS update; paused since {}", day(paused.since)),
-        consequence: "the vendor no longer supports the pool: its nodes lack fixes, and the next minor update is refused"
+        consequence: "the vendor no longer supports the pool: its nodes miss fixes, and the next minor update is refused"
             .to_owned(),
     }
 }

@@ -139,7 +139,7 @@ async fn an_update_in_doubt_is_found_by_its_probe() {
     check(
         Some(Fault::ResetBefore),
         &meddle,
-        "cannot tell: somebody else changed the wished update: spec.desiredUpdate named nothing, now it names 4.17.10 other; \
+        "cannot tell: someone else changed the requested update: spec.desiredUpdate was nothing, now it is 4.17.10 other; \
          find out who, then plan again",
     )
     .await;

@@ -129,11 +129,11 @@ impl CallError {
             }
             Failure::Answered { status, .. } => format!("{call}: the server answered {}: {}", status.code, said(status)),
             Failure::NotSent(cause) => format!("{call}: no connection: {cause}"),
-            Failure::Lost(cause) => format!("{call}: the connection broke before an answer came: {cause}"),
+            Failure::Lost(cause) => format!("{call}: the connection was lost before the answer: {cause}"),
             Failure::TimedOut(limit) => format!("{call}: no answer within {} s", limit.as_secs()),
             Failure::NoCredentials(cause) => format!("{call}: no credentials: {cause}; log in again, then retry"),
             Failure::Fenced(cause) => format!("{call}: not sent: {cause}"),
-            Failure::Unreadable(cause) => format!("{call}: the answer is not what it should be: {cause}"),
+            Failure::Unreadable(cause) => format!("{call}: unexpected answer: {cause}"),
         }
     }
 }

@@ -70,7 +70,7 @@ impl Estimates {
     fn from_facts(history: &[HistoryEntry], platform: Option<&str>) -> Self {
         let (hop, hop_source) = hop(history);
         let (node, hardware) = node(platform);
-        let node_source = format!("node: {} on {hardware}, measured elsewhere", in_minutes(node));
+        let node_source = format!("node: {} on {hardware}, measured elsewhere", described(node));
         Self { hop, node, source: vec![hop_source, node_source] }
     }
 }
@@ -92,14 +92,15 @@ fn hop(history: &[HistoryEntry]) -> (Spread, String) {
     if seconds.len() < ENOUGH {
         let own = seconds.len();
         let source = format!(
-            "control plane: {}, as 74 updates of another cluster; this one has {own} completed, {ENOUGH} are needed",
-            in_minutes(MODEL_HOP)
+            "control plane: {}, from 74 updates elsewhere; this cluster has {own} of the {ENOUGH} past updates needed for its \
+             own estimate",
+            described(MODEL_HOP)
         );
         return (MODEL_HOP, source);
     }
     seconds.sort_unstable();
     let spread = Spread { p50_seconds: rank(&seconds, 50), p90_seconds: rank(&seconds, 90) };
-    (spread, format!("control plane: {}, from {} updates of this cluster", in_minutes(spread), seconds.len()))
+    (spread, format!("control plane: {}, from {} past updates of this cluster", described(spread), seconds.len()))
 }
 
 /// How long a completed update took. One that was given up for another says nothing.
@@ -123,13 +124,23 @@ fn node(platform: Option<&str>) -> (Spread, String) {
         Some("VSphere" | "OpenStack" | "oVirt" | "Nutanix" | "KubeVirt") => (Spread::minutes(6, 12), "virtual machines"),
         Some("BareMetal" | "EquinixMetal") => (Spread::minutes(18, 27), "bare metal"),
         // Without an integration the machines may be anything: count with the slowest.
-        Some(_) | None => (Spread::minutes(18, 27), "unknown hardware, counted as bare metal"),
+        Some(_) | None => (Spread::minutes(18, 27), "unknown hardware, assumed to be bare metal"),
     };
     (spread, platform.map_or_else(|| hardware.to_owned(), |platform| format!("{hardware} ({platform})")))
 }
 
-fn in_minutes(spread: Spread) -> String {
-    format!("{} min, in nine of ten cases at most {}", spread.p50_seconds.div_ceil(60), spread.p90_seconds.div_ceil(60))
+fn described(spread: Spread) -> String {
+    format!("{} (P50), {} (P90)", span(spread.p50_seconds), span(spread.p90_seconds))
+}
+
+/// `45 min`, `2 h`, `1 h 21 min`.
+pub(crate) fn span(seconds: u64) -> String {
+    let minutes = seconds.div_ceil(60);
+    match (minutes / 60, minutes % 60) {
+        (0, minutes) => format!("{minutes} min"),
+        (hours, 0) => format!("{hours} h"),
+        (hours, minutes) => format!("{hours} h {minutes} min"),
+    }
 }
 
 /// Reads how long the long steps take on this cluster.
@@ -230,7 +241,7 @@ mod tests {
         entries.push(entry(1, "Completed"));
         let (spread, source) = hop(&history(entries));
         assert_eq!(spread, MODEL_HOP);
-        assert!(source.ends_with("this one has 4 completed, 5 are needed"), "{source}");
+        assert!(source.ends_with("this cluster has 4 of the 5 past updates needed for its own estimate"), "{source}");
     }
 
     #[test]
@@ -262,8 +273,8 @@ mod tests {
         check(Some("AWS"), Spread::minutes(5, 12), "cloud machines (AWS)");
         check(Some("VSphere"), Spread::minutes(6, 12), "virtual machines (VSphere)");
         check(Some("BareMetal"), Spread::minutes(18, 27), "bare metal (BareMetal)");
-        check(Some("None"), Spread::minutes(18, 27), "unknown hardware, counted as bare metal (None)");
-        check(None, Spread::minutes(18, 27), "unknown hardware, counted as bare metal");
+        check(Some("None"), Spread::minutes(18, 27), "unknown hardware, assumed to be bare metal (None)");
+        check(None, Spread::minutes(18, 27), "unknown hardware, assumed to be bare metal");
     }
 
     #[tokio::test(start_paused = true)]
@@ -279,8 +290,8 @@ mod tests {
         let estimates = ReadEstimates {}.run(cx).await.unwrap();
         assert_eq!((estimates.hop, estimates.node), (Spread::minutes(60, 90), Spread::minutes(5, 12)));
         let expect = [
-            "control plane: 60 min, in nine of ten cases at most 90, from 5 updates of this cluster",
-            "node: 5 min, in nine of ten cases at most 12 on cloud machines (AWS), measured elsewhere",
+            "control plane: 1 h (P50), 1 h 30 min (P90), from 5 past updates of this cluster",
+            "node: 5 min (P50), 12 min (P90) on cloud machines (AWS), measured elsewhere",
         ];
         assert_eq!(estimates.source, expect);
     }

@@ -127,21 +127,21 @@ impl Exec<'_> {
         let ((), (), status) = tokio::try_join!(self.pour(stdout, to), self.pour(stderr, &mut said), status)?;
         let Some(status) = status else {
             let cause = process.join().await.err().map(|error| root_cause(&error));
-            return Err(Failure::Lost(cause.unwrap_or_else(|| "how the command ended was not told".to_owned())));
+            return Err(Failure::Lost(cause.unwrap_or_else(|| "the exit status of the command is unknown".to_owned())));
         };
         Ok(Ended { stdout: Vec::new(), stderr: said, code: exit_code(&status)? })
     }
 
     /// Takes a stream to its end, as far as is allowed.
     async fn pour(&self, mut from: impl AsyncRead + Unpin, to: &mut (dyn AsyncWrite + Send + Unpin)) -> Result<(), Failure> {
-        let kept = |error: std::io::Error| Failure::Unreadable(format!("what the command wrote could not be kept: {error}"));
+        let kept = |error: std::io::Error| Failure::Unreadable(format!("the output of the command could not be stored: {error}"));
         let (mut piece, mut left) = (vec![0; PIECE], self.most_bytes);
         loop {
             let read = from.read(&mut piece).await.map_err(|error| Failure::Lost(error.to_string()))?;
             if read == 0 {
                 return to.flush().await.map_err(kept);
             }
-            let over = || Failure::Unreadable(format!("the command wrote more than {} bytes", self.most_bytes));
+            let over = || Failure::Unreadable(format!("the output of the command exceeds {} bytes", self.most_bytes));
             left = left.checked_sub(read as u64).ok_or_else(over)?;
             to.write_all(&piece[..read]).await.map_err(kept)?;
         }
@@ -170,9 +170,7 @@ fn exit_code(status: &Status) -> Result<i32, Failure> {
     let causes = status.details.iter().flat_map(|details| details.causes.iter().flatten());
     let code =
         causes.filter(|cause| cause.reason.as_deref() == Some("ExitCode")).find_map(|cause| cause.message.as_ref()?.parse().ok());
-    code.ok_or_else(|| {
-        Failure::Lost(format!("the command did not run to its end: {}", status.message.clone().unwrap_or_default()))
-    })
+    code.ok_or_else(|| Failure::Lost(format!("the command did not finish: {}", status.message.clone().unwrap_or_default())))
 }
 
 fn refused(error: &kube::Error) -> Failure {

@@ -74,13 +74,13 @@ pub struct Path {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NoPath {
     /// The cluster's release is not in the graph.
-    #[error("{from} is not in the channel's graph; choose a channel that has it, or wait until it does")]
+    #[error("{from} is not in the channel's update graph; choose a channel that has it, or wait until this one does")]
     UnknownStart {
         /// The release.
         from: Version,
     },
     /// No edges lead there.
-    #[error("no path leads from {from} to {target}{advice}", advice = advice_text(.advice))]
+    #[error("there is no update path from {from} to {target}{advice}", advice = advice_text(.advice))]
     NoEdges {
         /// Where it would begin.
         from: Version,
@@ -201,7 +201,7 @@ impl UpdateGraph {
         }
         risky.sort_unstable();
         let note = |(version, risks): (&Version, Vec<&str>)| {
-            format!("{version} is newer than {chosen} but carries a risk for some clusters ({})", risks.join(", "))
+            format!("{version} is newer than {chosen} but has a known risk for some clusters ({})", risks.join(", "))
         };
         risky.into_iter().map(note).collect()
     }
@@ -211,7 +211,7 @@ impl UpdateGraph {
         let version = &self.nodes.get(to)?.version;
         let risks = self.offers_from(from).remove(&to).filter(|risks| !risks.is_empty() && !judged.contains(version))?;
         let names: Vec<&str> = risks.iter().map(|risk| risk.name.as_str()).collect();
-        Some(format!("{version} is used with its risks accepted by name ({})", names.join(", ")))
+        Some(format!("{version} is used, with its risks accepted by name ({})", names.join(", ")))
     }
 
     /// A later release of the minor that the cluster is at may have the way that the present one lacks.
@@ -219,7 +219,7 @@ impl UpdateGraph {
         let Some(here) = self.minor(start) else { return Vec::new() };
         let later = Allowed { judged: &[], ..allowed };
         let nearer = self.next(start, here, allowed).into_iter().find(|near| self.way(*near, minors, later).is_some());
-        let update = nearer.map(|near| format!("update to {} first, from there a path leads on", self.nodes[near].version));
+        let update = nearer.map(|near| format!("update to {} first; there is a path from there", self.nodes[near].version));
         update.into_iter().collect()
     }
 
@@ -298,7 +298,7 @@ mod tests {
             &onward,
             &risky,
             &[],
-            Ok("4.17.12 4.18.5 [4.17.13 is newer than 4.17.12 but carries a risk for some clusters (SlowBoot)]"),
+            Ok("4.17.12 4.18.5 [4.17.13 is newer than 4.17.12 but has a known risk for some clusters (SlowBoot)]"),
         );
         check(&onward, &risky, &["4.17.13"], Ok("4.17.13 4.18.5"));
         let accepted = [("4.16.20", "4.17.13", "SlowDisk"), ("4.17.13", "4.18.4", "SlowDisk")];
@@ -306,8 +306,8 @@ mod tests {
             &plain,
             &accepted,
             &[],
-            Ok("4.17.13 4.18.4 [4.17.13 is used with its risks accepted by name (SlowDisk)] \
-                [4.18.4 is used with its risks accepted by name (SlowDisk)]"),
+            Ok("4.17.13 4.18.4 [4.17.13 is used, with its risks accepted by name (SlowDisk)] [4.18.4 is used, with its risks \
+                accepted by name (SlowDisk)]"),
         );
         // Both plain and conditional: the risk counts.
         let both = [("4.16.20", "4.17.13"), ("4.17.13", "4.18.5"), ("4.16.20", "4.17.9"), ("4.17.9", "4.18.1")];
@@ -315,19 +315,19 @@ mod tests {
             &both,
             &risky,
             &[],
-            Ok("4.17.9 4.18.1 [4.17.13 is newer than 4.17.9 but carries a risk for some clusters (SlowBoot)]"),
+            Ok("4.17.9 4.18.1 [4.17.13 is newer than 4.17.9 but has a known risk for some clusters (SlowBoot)]"),
         );
         check(
             &[("4.16.20", "4.17.9")],
             &[],
             &[],
-            Err("no path leads from 4.16.20 to 4.18; wait until the channel has one, or choose another channel"),
+            Err("there is no update path from 4.16.20 to 4.18; wait until the channel has one, or choose another channel"),
         );
         check(
             &[("4.16.20", "4.16.30"), ("4.16.30", "4.17.12"), ("4.17.12", "4.18.5")],
             &[],
             &[],
-            Err("no path leads from 4.16.20 to 4.18; update to 4.16.30 first, from there a path leads on"),
+            Err("there is no update path from 4.16.20 to 4.18; update to 4.16.30 first; there is a path from there"),
         );
     }
 
@@ -357,7 +357,7 @@ mod tests {
         let error = graph.path(&"4.16.20".parse().unwrap(), "4.18".parse().unwrap(), Allowed::default()).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "4.16.20 is not in the channel's graph; choose a channel that has it, or wait until it does"
+            "4.16.20 is not in the channel's update graph; choose a channel that has it, or wait until this one does"
         );
     }
 

@@ -51,7 +51,7 @@ impl Activity for ReadInventory {
     type Output = Inventory;
 
     fn summary(&self) -> String {
-        "read the nodes of each pool and what the cluster objects to".to_owned()
+        "read the pools, their nodes and what blocks an update".to_owned()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Inventory, ActivityError> {

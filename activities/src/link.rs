@@ -12,6 +12,7 @@ use tokio::sync::{Semaphore, watch};
 use windlass_engine::{Clock, Timestamp};
 
 use crate::connect::Connection;
+use crate::connect::certificate;
 use crate::connect::login::LoginError;
 use crate::connect::refusal::Refusals;
 use crate::error::{Call, CallError, Failure};
@@ -226,6 +227,9 @@ pub(crate) fn sending_failed(error: &kube::Error) -> Failure {
 
 /// The innermost cause is what a person needs: `Connection refused`, `invalid peer certificate`.
 pub(crate) fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
+    if let Some(fault) = certificate::fault(error) {
+        return fault;
+    }
     let mut cause = error;
     while let Some(source) = cause.source() {
         cause = source;

@@ -71,6 +71,11 @@ impl PoolState {
         }
     }
 
+    /// Whether its nodes have an update ahead of them that only the pause keeps back.
+    pub fn waits_for_update(&self) -> bool {
+        self.paused && self.target != self.rolled_out
+    }
+
     /// What a pool says of itself.
     pub fn of(pool: &MachineConfigPool) -> Self {
         use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -146,7 +151,7 @@ impl Activity for PausePool {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoolPaused, ActivityError> {
         let pool: MachineConfigPool = cx.world().must_get(None, self.pool.as_str()).await?;
         if pool.is_required_for_upgrade() {
-            let message = format!("pool {} must not be paused: the control plane's update would never end", self.pool);
+            let message = format!("pool {} must not be paused: the control plane's update would never finish", self.pool);
             return Err(ActivityError::permanent("not-pausable", message));
         }
         if pool.spec.paused {
@@ -216,7 +221,7 @@ impl Activity for ReleasePool {
             Some(pool) if pool.spec.paused => Probe::DidNotHappen(format!("pool {} is paused", self.pool)),
             Some(pool) => Probe::Happened {
                 output: PoolReleased { pool: PoolState::of(&pool) },
-                evidence: format!("pool {} is not paused and moves from {} to {}", self.pool, self.was, target(&pool)),
+                evidence: format!("pool {} is not paused and is moving from {} to {}", self.pool, self.was, target(&pool)),
             },
         })
     }
@@ -257,7 +262,7 @@ impl Activity for ReturnPool {
     type Output = PoolReturned;
 
     fn summary(&self) -> String {
-        format!("unpause pool {} if that reboots nothing", self.pool)
+        format!("unpause pool {} if no node has to reboot", self.pool)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -297,8 +302,8 @@ fn returnable(pool: &MachineConfigPool, image: Option<String>) -> PoolReturned {
         None => return PoolReturned::Returned,
     };
     let why = format!(
-        "unpausing pool {name} reboots its {} nodes to {moves}; when that suits, run \
-         `oc patch mcp/{name} --type=merge -p '{{\"spec\":{{\"paused\":false}}}}'`",
+        "unpausing pool {name} reboots its {} nodes to {moves}; when that is fine, run `oc patch mcp/{name} --type=merge -p \
+         '{{\"spec\":{{\"paused\":false}}}}'`",
         pool.status.machine_count
     );
     PoolReturned::Owed { why }
@@ -343,7 +348,7 @@ impl Activity for AwaitPool {
         let mut rollout = Rollout { input: self, began: cx.now(), targets: Vec::new() };
         let seen = wait_for(&cx, Wait::default(), |snapshot| rollout.judge(snapshot, cx.now())).await?;
         let Some(pool) = seen.snapshot.pool(&rollout.input.pool) else {
-            return Err(ActivityError::transient("not-found", format!("pool {} vanished", rollout.input.pool)));
+            return Err(ActivityError::transient("not-found", format!("pool {} no longer exists", rollout.input.pool)));
         };
         Ok(PoolRolledOut { pool: PoolState::of(pool), targets: rollout.targets, evidence: seen.evidence })
     }
@@ -368,7 +373,7 @@ impl Rollout {
         }
         let mut verdict = pool_rolled_out(snapshot, &self.input.pool, was);
         if let (Verdict::NotYet { reasons }, [.., before, last]) = (&mut verdict, self.targets.as_slice()) {
-            let what = format!("was given another configuration on the way, {last} after {before}; it is followed");
+            let what = format!("got another configuration during the rollout, {last} after {before}; waiting for that one");
             reasons.push(crate::condition::Reason::waiting(format!("pool {}", self.input.pool), what));
         }
         verdict
@@ -393,7 +398,7 @@ mod tests {
         };
         let owed = |moves: &str| {
             let why = format!(
-                "unpausing pool worker reboots its 2 nodes to {moves}; when that suits, run \
+                "unpausing pool worker reboots its 2 nodes to {moves}; when that is fine, run \
                  `oc patch mcp/worker --type=merge -p '{{\"spec\":{{\"paused\":false}}}}'`"
             );
             PoolReturned::Owed { why }
@@ -425,8 +430,8 @@ mod tests {
             "rendered-worker-r2",
             3,
             Some(
-                "pool worker was given another configuration on the way, rendered-worker-r2 after rendered-worker-r1; \
-                 it is followed",
+                "pool worker got another configuration during the rollout, rendered-worker-r2 after rendered-worker-r1; waiting \
+                 for that one",
             ),
         );
         assert_eq!(rollout.targets, ["rendered-worker-r1".into(), "rendered-worker-r2".into()]);

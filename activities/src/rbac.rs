@@ -81,6 +81,9 @@ pub(crate) const WAIT: [Permission; 12] = [
     within(MACHINES, "list", MACHINE, "machines"),
 ];
 
+const CHECK_DRAINS: [Permission; 4] =
+    [LIST_POOLS, on("list", "", "nodes"), on("list", "", "pods"), on("list", "policy", "poddisruptionbudgets")];
+
 const PREFLIGHT: [Permission; 12] = [
     READ_VERSION,
     on("list", CONFIG, "clusteroperators"),
@@ -139,7 +142,7 @@ pub const MIRROR: [Permission; 4] = [
 ];
 
 /// The activities of an update, for a preflight that is not told which.
-pub(crate) const UPDATE_ACTIVITIES: [ActivityName; 20] = [
+pub(crate) const UPDATE_ACTIVITIES: [ActivityName; 21] = [
     crate::preflight::Preflight::NAME,
     crate::release::ResolvePath::NAME,
     crate::release::ResolveHop::NAME,
@@ -153,6 +156,7 @@ pub(crate) const UPDATE_ACTIVITIES: [ActivityName; 20] = [
     crate::pool::ReleasePool::NAME,
     crate::pool::ReturnPool::NAME,
     crate::pool::AwaitPool::NAME,
+    crate::drain::CheckDrains::NAME,
     crate::update::ReadUpdateState::NAME,
     crate::update::RequestUpdate::NAME,
     crate::update::AwaitControlPlane::NAME,
@@ -178,12 +182,13 @@ pub fn needed_by(activity: &str) -> Option<Vec<Permission>> {
         (crate::pool::ReleasePool::NAME, &[&[READ_POOL, PATCH_POOL]]),
         (crate::pool::ReturnPool::NAME, &[&[READ_POOL, LIST_POOLS, PATCH_POOL, LIST_OS_CONFIGS, on("list", "", "nodes")]]),
         (crate::pool::AwaitPool::NAME, &[&WAIT]),
+        (crate::drain::CheckDrains::NAME, &[&CHECK_DRAINS]),
         (crate::update::ReadUpdateState::NAME, &[&[READ_VERSION]]),
         (crate::update::RequestUpdate::NAME, &[&[READ_VERSION, PATCH_VERSION]]),
         (crate::update::AwaitControlPlane::NAME, &[&WAIT]),
         (crate::admin_ack::ReadGates::NAME, &[&[READ_VERSION], &READ_GATES]),
         (crate::admin_ack::AcknowledgeGate::NAME, &[&READ_GATES, &ANSWER_GATES]),
-        (crate::target::ResolveTarget::NAME, &[&READ_GRAPH]),
+        (crate::target::ResolveTarget::NAME, &[&READ_GRAPH, &[LIST_POOLS]]),
         (crate::target::SetUpstream::NAME, &[&[READ_VERSION, PATCH_VERSION]]),
         (crate::target::CheckRisks::NAME, &[&[READ_VERSION]]),
         (crate::target::CheckDisconnected::NAME, &[&READ_MIRRORS]),

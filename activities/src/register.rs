@@ -7,6 +7,7 @@ use windlass_engine::Registry;
 use crate::admin_ack::{AcknowledgeGate, ReadGates};
 use crate::channel::{AwaitUpdatesRetrieved, SetChannel};
 use crate::cluster::Cluster;
+use crate::drain::CheckDrains;
 use crate::machine_health::{ListHealthChecks, PauseHealthCheck, ResumeHealthCheck};
 use crate::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck};
 use crate::pool::{AwaitPool, ListPools, PausePool, ReleasePool, ReturnPool};
@@ -35,6 +36,7 @@ pub fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
         .activity::<AwaitControlPlane>(cluster)
         .activity::<AwaitPool>(cluster)
         .activity::<AwaitUpdatesRetrieved>(cluster)
+        .activity::<CheckDrains>(cluster)
         .activity::<CheckHealth>(cluster)
         .activity::<FinalVerification>(cluster)
         .activity::<ListHealthChecks>(cluster)

@@ -24,6 +24,9 @@ pub struct Release {
     pub image: String,
 }
 
+/// The algorithm and twelve digits.
+const SHORT_DIGEST: usize = "sha256:".len() + 12;
+
 /// Stands for a version that nobody could tell: no release has it.
 const UNNAMED: Version = Version::new(0, 0, 0);
 
@@ -41,6 +44,12 @@ impl Release {
     /// What people call it: the version, or the digest while no version is known.
     pub fn title(&self) -> String {
         if self.is_named() { self.version.to_string() } else { self.digest().to_owned() }
+    }
+
+    /// The beginning of the digest, enough to tell two releases apart: plans and histories have it in full.
+    pub fn short_digest(&self) -> &str {
+        let digest = self.digest();
+        digest.get(..SHORT_DIGEST).unwrap_or(digest)
     }
 
     /// The image's digest; the whole image if it has none.
@@ -99,7 +108,7 @@ impl Activity for ResolvePath {
     type Output = UpdatePath;
 
     fn summary(&self) -> String {
-        format!("resolve the releases on the way to {} in channel {}", self.target, self.channel)
+        format!("resolve the update path to {} in channel {}", self.target, self.channel)
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdatePath, ActivityError> {
@@ -107,6 +116,9 @@ impl Activity for ResolvePath {
         let from = present(&version)?;
         let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
         check_target(&from.version, self.target, &nodes)?;
+        if Minor::of(&from.version) == self.target {
+            return Ok(self.only_pools(from));
+        }
         refuse_unoffered(&version, &self.channel)?;
         let query = GraphQuery { channel: &self.channel, architecture: architecture(&version, &nodes), from: &from };
         let upstream = self.upstream.as_deref().or(version.spec.upstream.as_deref());
@@ -126,13 +138,19 @@ impl Activity for ResolvePath {
 }
 
 impl ResolvePath {
+    /// The control plane is there, and nodes are not: no release is left to go through.
+    fn only_pools(self, from: Release) -> UpdatePath {
+        let note = format!("the control plane is at {} already: only the pools that are still paused are updated", from.version);
+        UpdatePath { channel: self.channel, from, hops: Vec::new(), source: OWN_LIST.to_owned(), notes: vec![note] }
+    }
+
     /// A misspelt risk would otherwise be accepted for ever and never used.
     fn refuse_unknown_risks(&self, graph: &UpdateGraph) -> Result<(), ActivityError> {
         let known = graph.risk_names();
         let unknown = self.accept_risks.iter().find(|name| !known.contains(name.as_str()));
         unknown.map_or(Ok(()), |name| {
             let known = if known.is_empty() { "none".to_owned() } else { known.into_iter().collect::<Vec<_>>().join(", ") };
-            let message = format!("no update of channel {} carries a risk {name:?} (risks there: {known})", self.channel);
+            let message = format!("no update in channel {} has a risk {name:?} (risks there: {known})", self.channel);
             Err(ActivityError::permanent("unknown-risk", message))
         })
     }
@@ -159,8 +177,8 @@ impl ResolvePath {
             }
         }
         let notes = vec![format!(
-            "{why}: the cluster's own list names the first release, but not whether it leads on to {}. Each later one is pinned right \
-             before its hop; a saved graph names them all (--graph FILE)",
+            "{why}: the cluster's own list has the first release, but not whether there is a path from it to {}. Each later \
+             release is pinned right before its hop; with a saved graph all are pinned now (--graph FILE)",
             self.target
         )];
         Ok(UpdatePath { channel: self.channel, from, hops, source: OWN_LIST.to_owned(), notes })
@@ -172,12 +190,12 @@ pub(crate) const OWN_LIST: &str = "the cluster's own list of updates";
 
 /// Why neither the update service nor the cluster's own list tells the releases of a channel, and what to do.
 pub(crate) fn list_unread(version: &ClusterVersion, channel: &Channel, why: &str) -> String {
-    let save = "save the graph where the service can be reached and name it with --graph FILE";
+    let save = "save the graph where the service can be reached, and pass it with --graph FILE";
     if version.spec.channel != channel.as_str() {
         return format!("{why}; run `oc adm upgrade channel {channel}`, so that the cluster itself lists the updates, or {save}");
     }
     let said = version.condition("RetrievedUpdates").filter(|retrieved| retrieved.status == Status::False);
-    let said = said.map_or("nothing was retrieved yet", |retrieved| retrieved.explanation());
+    let said = said.map_or("no updates were retrieved yet", |retrieved| retrieved.explanation());
     format!("{why}, and the cluster has no list of updates either ({said}); {save}")
 }
 
@@ -198,20 +216,21 @@ pub(crate) fn present(version: &ClusterVersion) -> Result<Release, ActivityError
         return Err(ActivityError::permanent("not-installed", message));
     };
     let parsed = entry.version.parse().map_err(|error| {
-        ActivityError::permanent("odd-version", format!("the cluster's version {:?} is not one: {error}", entry.version))
+        ActivityError::permanent("odd-version", format!("the cluster's version {:?} is not valid: {error}", entry.version))
     })?;
     Ok(Release { version: parsed, image: entry.image.clone() })
 }
 
 /// Whether an EUS-to-EUS update may go there. One that was started by hand, with the control plane a release before the target
-/// and nodes still behind it, has its last hop left.
+/// and nodes still behind it, has its last hop left; one that was stopped at the target has its pools left.
 fn check_target(from: &Version, target: Minor, nodes: &[Node]) -> Result<(), ActivityError> {
     let here = Minor::of(from);
     if !target.is_eus() {
-        let message = format!("{target} has no extended update support; choose an EUS release such as {}", target.next_eus());
+        let message = format!("{target} has no extended update support; choose an EUS release such as {}", here.next_eus());
         return Err(ActivityError::permanent("odd-target", message));
     }
-    let is_behind = |node: &Node| node.kubelet_minor().is_some_and(|kubelet| kubelet < here.kubernetes());
+    // The kubelets of Windows nodes follow with their own operator.
+    let is_behind = |node: &Node| !node.is_windows() && node.kubelet_minor().is_some_and(|kubelet| kubelet < here.kubernetes());
     let message = match here.hops_to(target) {
         // The pools stay where they are, and their kubelets must get along with the control plane at the target.
         Some(2..) if here.hops_to(target) <= Some(target.kubelet_lag()) => return Ok(()),
@@ -220,8 +239,18 @@ fn check_target(from: &Version, target: Minor, nodes: &[Node]) -> Result<(), Act
             "the cluster is at {from} with all its nodes, one minor release before {target}; update it with \
              `cluster-update --to latest --channel eus-{target}`"
         ),
+        None if here == target && nodes.iter().any(is_behind) => return Ok(()),
+        None if here == target => {
+            format!(
+                "the cluster is at {from} with all its nodes: nothing is left to do; the next EUS release is {}",
+                here.next_eus()
+            )
+        }
         _ => {
-            format!("the cluster is at {from}, from where no EUS-to-EUS update goes to {target}; write --to {}", here.next_eus())
+            format!(
+                "the cluster is at {from}, and there is no EUS-to-EUS update from there to {target}; use --to {}",
+                here.next_eus()
+            )
         }
     };
     Err(ActivityError::permanent("wrong-target", message))
@@ -289,7 +318,7 @@ mod tests {
             "4.16.20",
             29,
             "4.20",
-            Some("the cluster is at 4.16.20, from where no EUS-to-EUS update goes to 4.20; write --to 4.18"),
+            Some("the cluster is at 4.16.20, and there is no EUS-to-EUS update from there to 4.20; use --to 4.18"),
         );
         check("4.22.9", 35, "5.2", None);
         check("5.0.3", 36, "5.2", None);
@@ -298,10 +327,18 @@ mod tests {
             "4.20.9",
             33,
             "5.2",
-            Some("the cluster is at 4.20.9, from where no EUS-to-EUS update goes to 5.2; write --to 4.22"),
+            Some("the cluster is at 4.20.9, and there is no EUS-to-EUS update from there to 5.2; use --to 4.22"),
         );
         // Started by hand: the nodes are still at 4.16.
         check("4.17.3", 29, "4.18", None);
+        // Stopped with the control plane at the target.
+        check("4.18.5", 29, "4.18", None);
+        check(
+            "4.18.5",
+            31,
+            "4.18",
+            Some("the cluster is at 4.18.5 with all its nodes: nothing is left to do; the next EUS release is 4.20"),
+        );
         check(
             "4.17.3",
             30,
@@ -340,7 +377,7 @@ mod tests {
             version.status.conditions.retain(|condition| condition.kind != "RetrievedUpdates");
             version.status.available_updates = None;
         };
-        refused("eus-4.18", &unread, "the cluster has no list of updates either (nothing was retrieved yet)");
+        refused("eus-4.18", &unread, "the cluster has no list of updates either (no updates were retrieved yet)");
         let none = |version: &mut ClusterVersion| version.status.available_updates = Some(vec![offer("4.16.30", &[])]);
         refused("eus-4.18", &none, "no release of 4.17 is recommended from 4.16.20 in channel eus-4.18 (recommended: 4.16.30)");
     }

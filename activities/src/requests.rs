@@ -4,7 +4,7 @@ use crate::cluster::Patch;
 use crate::views::View;
 
 /// The evidence in a result that a plan or a person takes for granted.
-pub(crate) const ASSUMED: &str = "taken as done; nobody has looked";
+pub(crate) const ASSUMED: &str = "assumed to be done; not checked";
 
 /// `PATCH /apis/…/worker merge {"spec":{"paused":true}}`. Preconditions (`test` operations, resource versions) are left
 /// out: they are read right before the write.

@@ -24,6 +24,8 @@ pub struct Snapshot {
     pub pools: Objects<MachineConfigPool>,
     /// The nodes.
     pub nodes: Objects<Node>,
+    /// The pool of each node, in the order of `nodes`; none in a picture that no watch keeps.
+    pub homes: Option<Arc<[Option<String>]>>,
     /// Since when each node that is being drained is.
     pub draining_since: Arc<BTreeMap<String, Timestamp>>,
     /// How each kind's watch is doing.
@@ -161,9 +163,23 @@ impl Snapshot {
     /// The nodes of a pool, by the machine-config operator's own rule: a control-plane node is in `master` whatever
     /// else selects it, a custom pool wins over `worker`.
     pub fn nodes_of<'a>(&'a self, pool: &'a MachineConfigPool) -> impl Iterator<Item = &'a Node> {
-        self.nodes.values().map(Arc::as_ref).filter(move |node| {
-            membership(node, self.pools.values().map(Arc::as_ref)).is_some_and(|owner| owner.name() == pool.name())
-        })
+        let homes = self.homes.as_deref().filter(|homes| homes.len() == self.nodes.len());
+        let is_inside = move |(number, node): &(usize, &Node)| match homes {
+            Some(homes) => homes[*number].as_deref() == Some(pool.name()),
+            None => self.home(node).is_some_and(|home| home.name() == pool.name()),
+        };
+        self.nodes.values().map(Arc::as_ref).enumerate().filter(is_inside).map(|(_, node)| node)
+    }
+
+    /// Works out which pool each node is in. Due when a label or a selector changed, or a node or a pool came or went: to ask for
+    /// each change of a node would take the square of their number.
+    pub(crate) fn sort_nodes(&mut self) {
+        let homes = self.nodes.values().map(|node| self.home(node).map(|pool| pool.name().to_owned()));
+        self.homes = Some(homes.collect());
+    }
+
+    fn home(&self, node: &Node) -> Option<&MachineConfigPool> {
+        membership(node, self.pools.values().map(Arc::as_ref))
     }
 }
 

@@ -35,7 +35,7 @@ impl<'a> Ssh<'a> {
     pub(crate) fn new(cluster: &'a Cluster, address: IpAddr, user: &'a str) -> Result<Self, ActivityError> {
         let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
         if user.is_empty() || user.starts_with('-') || !user.chars().all(plain) {
-            return Err(ActivityError::permanent("bad-user", format!("{user:?} is no name of a user; plan again")));
+            return Err(ActivityError::permanent("bad-user", format!("{user:?} is not a valid user name; plan again")));
         }
         Ok(Self { cluster, address, user, program: cluster.link.hosts.ssh() })
     }
@@ -60,7 +60,7 @@ impl<'a> Ssh<'a> {
                 return Ok(ended);
             }
             let said = ended.in_words();
-            Err(Failure::Lost(format!("{}; `ssh {}` must get in without asking", tail(&said), self.place())))
+            Err(Failure::Lost(format!("{}; `ssh {}` must log in without a prompt", tail(&said), self.place())))
         };
         Ok(self.cluster.past_fence(call, deed).await?)
     }

@@ -55,7 +55,7 @@ impl Activity for ReadUpdateState {
     type Output = UpdateState;
 
     fn summary(&self) -> String {
-        "read which update the cluster was asked for last".to_owned()
+        "read which update was requested last".to_owned()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdateState, ActivityError> {
@@ -117,7 +117,7 @@ impl Activity for RequestUpdate {
 
     fn summary(&self) -> String {
         let asked = if self.release.is_named() {
-            format!("ask the cluster to update to {} ({})", self.release.version, self.release.digest())
+            format!("ask the cluster to update to {} ({})", self.release.version, self.release.short_digest())
         } else {
             format!("ask the cluster to update to image {}", self.release.image)
         };
@@ -194,7 +194,7 @@ impl RequestUpdate {
             asked.as_ref().map_or_else(|| "nothing".to_owned(), |asked| format!("{} {}", asked.version, asked.image))
         };
         Standing::Foreign(format!(
-            "somebody else changed the wished update: spec.desiredUpdate named {}, now it names {}; find out who, then plan again",
+            "someone else changed the requested update: spec.desiredUpdate was {}, now it is {}; find out who, then plan again",
             shown(&self.seen.asked).trim(),
             shown(&now.asked).trim()
         ))

@@ -103,9 +103,9 @@ fn version_troubles(version: &ClusterVersion, before_hop: bool) -> Vec<Reason> {
 fn refusal(objection: &Condition) -> Reason {
     const SUBJECT: &str = "the cluster version";
     if objection.reason == "UpdateInProgress" {
-        return Reason::waiting(SUBJECT, "has yet to note that the last update has ended, which takes up to two minutes");
+        return Reason::waiting(SUBJECT, "has not registered the end of the last update yet, which takes up to two minutes");
     }
-    let what = format!("refuses a new minor release ({}): {}", objection.reason, objection.explanation());
+    let what = format!("blocks a new minor release ({}): {}", objection.reason, objection.explanation());
     Reason::waiting(SUBJECT, what).since(objection.since()).graded(Concern::Broken)
 }
 
@@ -132,7 +132,7 @@ impl Activity for FinalVerification {
     type Output = Verified;
 
     fn summary(&self) -> String {
-        format!("verify that all of the cluster is at {}", self.release.title())
+        format!("verify that the whole cluster is at {}", self.release.title())
     }
 
     fn assumed(&self) -> Option<Verified> {
@@ -232,7 +232,7 @@ mod tests {
         check(
             true,
             &objecting,
-            "!! the cluster version refuses a new minor release (): acknowledge first (since 2026-03-01 10:00:00Z)",
+            "!! the cluster version blocks a new minor release (): acknowledge first (since 2026-03-01 10:00:00Z)",
         );
     }
 
@@ -245,7 +245,7 @@ mod tests {
             objection.reason = "UpdateInProgress".to_owned();
             version.status.conditions.push(objection);
         });
-        let expect = "the cluster version has yet to note that the last update has ended, which takes up to two minutes";
+        let expect = "the cluster version has not registered the end of the last update yet, which takes up to two minutes";
         assert_eq!(healthy(&snapshot, true).to_string(), expect);
         assert!(healthy(&snapshot, false).is_met());
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
 use crate::cluster::Cluster;
-use crate::condition::Verdict;
+use crate::condition::{Concern, Reason, Verdict};
 use crate::snapshot::{ApiState, Snapshot};
 use reporter::Reporter;
 
@@ -73,15 +73,19 @@ pub async fn wait_for(
                 samples = Samples::default();
                 reporter.hush();
             }
-            Followed::No(state) => {
+            Followed::Reading => {
                 samples = Samples::default();
-                reporter.say(state);
+                reporter.say("reading the state of the cluster".to_owned());
+            }
+            Followed::No(reason) => {
+                samples = Samples::default();
+                reporter.give(&[reason]);
             }
             Followed::Yes => match (judge(&snapshot), reporter.compare(&snapshot)) {
                 (Verdict::Failed { code, message }, _) => return Err(ActivityError::permanent(code, message)),
                 (verdict @ Verdict::NotYet { .. }, _) if wait.alone => {
                     samples = Samples::default();
-                    reporter.say(verdict.to_string());
+                    reporter.give(verdict.reasons());
                 }
                 (verdict @ Verdict::NotYet { .. }, noticed) => {
                     samples = Samples::default();
@@ -90,7 +94,7 @@ pub async fn wait_for(
                 }
                 (Verdict::Met { evidence }, _) => {
                     if samples.count(&wait, cx.now()) {
-                        return Ok(Seen { evidence, snapshot });
+                        return Ok(Seen { evidence: reporter.with_troubles(evidence), snapshot });
                     }
                     pause = wait.spacing;
                     reporter.say(format!("{evidence}; sample {} of {}", samples.taken, wait.samples));
@@ -99,41 +103,46 @@ pub async fn wait_for(
         }
         tokio::select! {
             changed = pictures.changed() => if changed.is_err() {
-                return Err(ActivityError::transient("watch-ended", "the watches were ended"));
+                return Err(ActivityError::transient("watch-ended", "the watches have ended"));
             },
             () = cx.sleep(pause) => reporter.beat(),
         }
     }
 }
 
+/// An API server that is away for longer does not only reboot with its host.
+const LONGEST_REBOOT: Duration = Duration::from_secs(15 * 60);
+
 /// Whether a picture may be judged.
 enum Followed {
     Yes,
-    No(String),
+    Reading,
+    No(Reason),
     GiveUp(ActivityError),
 }
 
 fn followed(snapshot: &Snapshot, current: bool, budget: Duration, now: Timestamp) -> Followed {
     match snapshot.api() {
         ApiState::Reachable if current => Followed::Yes,
-        ApiState::Reachable | ApiState::Reading => Followed::No("reading the state of the cluster".to_owned()),
+        ApiState::Reachable | ApiState::Reading => Followed::Reading,
         ApiState::Forbidden { error } => Followed::GiveUp(ActivityError::permanent("forbidden", error)),
         // A person has to act; however long that takes, nothing is lost.
-        ApiState::LoginEnded { since, error } => Followed::No(format!("{error} (since {})", second(since))),
+        ApiState::LoginEnded { since, error } => {
+            let what = error.strip_prefix("the login ").unwrap_or(&error);
+            Followed::No(Reason::waiting("the login", what).since(Some(since)).graded(Concern::Broken))
+        }
         ApiState::Lost { since, error } if now.since(since) >= budget => {
             let minutes = budget.as_secs() / 60;
-            let message = format!("the API server is away since {}, longer than {minutes} min: {error}", second(since));
+            let message = format!("the API server has not answered for more than {minutes} min: {error}");
             Followed::GiveUp(ActivityError::transient("api-lost", message))
         }
         ApiState::Lost { since, error } => {
-            let until = second(since.plus(budget));
-            Followed::No(format!("the API server is away since {}, waited for until {until}: {error}", second(since)))
+            let minutes = budget.as_secs() / 60;
+            let what = format!("does not answer, waiting up to {minutes} min for it: {error}");
+            let concern = if now.since(since) < LONGEST_REBOOT { Concern::Waiting } else { Concern::Broken };
+            Followed::No(Reason::waiting("the API server", what).since(Some(since)).graded(concern))
         }
     }
-}
-
-fn second(at: Timestamp) -> String {
-    at.to_datetime().format("%Y-%m-%d %H:%M:%SZ").to_string()
 }
 
 /// Counts good samples in a row.

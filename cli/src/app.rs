@@ -1,18 +1,25 @@
 //! From the command line to the command and back to an exit code.
 
-use std::path::PathBuf;
+use std::ffi::OsString;
+use std::io::IsTerminal as _;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Args, CommandFactory, Parser};
+use clap::error::ErrorKind;
+use clap::{Args, FromArgMatches as _, Parser};
 
+use crate::books::worker_of;
 use crate::commands::Command;
-use crate::failure::{Failure, Kind, Outcome};
-use crate::ui::{Format, Ui};
+use crate::config::{self, Config};
+use crate::failure::{Failure, Kind};
+use crate::mirror::Remembered;
+use crate::notify::{self, Channels};
+use crate::ui::{Detail, Format, Ui};
+use crate::{completion, usage};
 
-/// Durable cluster maintenance: workflows that take hours or weeks, can be killed at any moment, and go on from the exact step.
+/// Runs cluster maintenance that takes hours or weeks. You can stop it at any moment: `windlass resume` continues at the same step.
 #[derive(Parser)]
-#[command(name = "windlass", version, max_term_width = 110, after_help = EXIT_CODES, subcommand_required = true, disable_help_subcommand = true)]
+#[command(name = "windlass", version, max_term_width = 110, after_help = EXIT_CODES, subcommand_required = true)]
 pub(crate) struct Cli {
     #[command(flatten)]
     global: Global,
@@ -20,57 +27,83 @@ pub(crate) struct Cli {
     command: Command,
 }
 
-const EXIT_CODES: &str = "Exit codes: 0 done; 1 the run failed or the cluster did not answer; 2 usage; 3 parked, waiting for a person, \
+const EXIT_CODES: &str = "Exit codes: 0 done; 1 the run failed or the cluster did not answer; 2 usage; 3 a person must decide, \
 or interrupted and resumable; 4 not found; 5 another worker holds the journal or the cluster; 6 the journal is damaged.";
 
 /// Options that every command takes.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Global {
-    /// The directory of the journal [env: WINDLASS_JOURNAL] [default: windlass under the XDG state directory]
-    #[arg(long, value_name = "DIR", env = "WINDLASS_JOURNAL", hide_env = true, global = true, help_heading = EVERYWHERE)]
+    /// Journal directory [env: WINDLASS_JOURNAL] [default: windlass under the XDG state directory]
+    #[arg(long, value_name = "DIR", env = "WINDLASS_JOURNAL", hide_env = true, global = true, help_heading = GLOBAL)]
     pub(crate) journal: Option<PathBuf>,
-    /// The kubeconfig file [default: as kubectl]
-    #[arg(long, value_name = "FILE", global = true, help_heading = EVERYWHERE)]
+    /// Kubeconfig file [default: the one that kubectl uses]
+    #[arg(long, value_name = "FILE", global = true, help_heading = GLOBAL)]
     pub(crate) kubeconfig: Option<PathBuf>,
-    /// The context in the kubeconfig [default: its current one]
-    #[arg(long, value_name = "NAME", global = true, help_heading = EVERYWHERE)]
+    /// Kubeconfig context [default: the current context]
+    #[arg(long, value_name = "NAME", global = true, help_heading = GLOBAL)]
     pub(crate) context: Option<String>,
-    /// How data is printed: table, json or yaml
-    #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t, hide_possible_values = true, global = true, help_heading = EVERYWHERE)]
+    /// Output format: table, json or yaml
+    #[arg(short, long, value_name = "FORMAT", value_enum, ignore_case = true, default_value_t, hide_possible_values = true, global = true, help_heading = GLOBAL)]
     output: Format,
+    /// Show details; -vv also logs each request to stderr
+    #[arg(short, long, action = clap::ArgAction::Count, global = true, help_heading = GLOBAL)]
+    verbose: u8,
+    /// Print only results, questions and errors
+    #[arg(short, long, conflicts_with = "verbose", global = true, help_heading = GLOBAL)]
+    quiet: bool,
+    /// Print without colours [env: NO_COLOR]
+    #[arg(long, alias = "no-colour", global = true, help_heading = GLOBAL)]
+    no_color: bool,
 }
 
 /// The heading of the options that every command takes.
-const EVERYWHERE: &str = "Everywhere";
+const GLOBAL: &str = "Global options";
+
+impl Global {
+    fn ui(&self) -> Ui {
+        let detail = match (self.quiet, self.verbose) {
+            (true, _) => Detail::Quiet,
+            (false, 0) => Detail::Normal,
+            (false, 1..) => Detail::Verbose,
+        };
+        Ui::new(self.output, detail, !self.no_color)
+    }
+}
 
 /// What every command is given.
 pub(crate) struct App {
     pub(crate) ui: Ui,
     pub(crate) global: Global,
+    /// How a person is called.
+    pub(crate) notify: Channels,
 }
 
 impl App {
     /// The journal's directory: as named, else under the XDG state directory.
     pub(crate) fn journal(&self) -> Result<PathBuf, Failure> {
-        if let Some(dir) = &self.global.journal {
-            return Ok(dir.clone());
-        }
-        let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-        let state = absolute("XDG_STATE_HOME").or_else(|| absolute("HOME").map(|home| home.join(".local/state")));
-        state.map(|state| state.join("windlass")).ok_or_else(|| {
+        journal_dir(self.global.journal.clone()).ok_or_else(|| {
             Failure::usage("there is no home directory to keep the journal in", "name a directory with --journal DIR")
         })
     }
 }
 
+/// The journal's directory: as named, else under the XDG state directory.
+pub(crate) fn journal_dir(named: Option<PathBuf>) -> Option<PathBuf> {
+    let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    let state = || absolute("XDG_STATE_HOME").or_else(|| absolute("HOME").map(|home| home.join(".local/state")));
+    named.or_else(|| state().map(|state| state.join("windlass")))
+}
+
 /// Runs the program.
 pub(crate) fn main() -> ExitCode {
-    log_to_stderr();
-    let cli = match Cli::try_parse() {
-        Ok(cli) => cli,
-        Err(error) => return refuse(&error),
+    completion::answer();
+    let words: Vec<OsString> = std::env::args_os().collect();
+    let (cli, notify) = match understand(&words) {
+        Ok(understood) => understood,
+        Err(exit) => return exit,
     };
-    let app = App { ui: Ui::new(cli.global.output), global: cli.global };
+    log_to_stderr(cli.global.verbose);
+    let app = App { ui: cli.global.ui(), global: cli.global, notify };
     let code = match block_on(cli.command.run(&app)) {
         Ok(exit) => exit.code(),
         Err(failure) => {
@@ -81,11 +114,57 @@ pub(crate) fn main() -> ExitCode {
     ExitCode::from(code)
 }
 
+/// The command line, with what the config file adds to it.
+fn understand(words: &[OsString]) -> Result<(Cli, Channels), ExitCode> {
+    let matches = usage::parse(words).map_err(|error| refuse(&error, words))?;
+    let cli = Cli::from_arg_matches(&matches).map_err(|error| refuse(&error, words))?;
+    let ui = cli.global.ui();
+    let config = match Config::load() {
+        Ok(config) => config,
+        // It says so itself.
+        Err(_) if matches!(cli.command, Command::Config(_)) => Config::default(),
+        // An approval in the night does not fail for a mistake in the calendar.
+        Err(failure) if !cli.command.plans() => {
+            ui.talk(&format!("ignoring the config file: {}", failure.message));
+            Config::default()
+        }
+        Err(failure) => {
+            ui.fail(&failure);
+            return Err(ExitCode::from(failure.kind.code()));
+        }
+    };
+    let journal = journal_dir(cli.global.journal.clone());
+    let added = config.taking_part(&matches, || journal.as_deref().is_some_and(has_mirror));
+    let is_typed = !added.iter().any(|entry| entry.setting.key == config::NOTIFY_COMMAND);
+    let (cli, matches) = if added.is_empty() {
+        (cli, matches)
+    } else {
+        let words: Vec<OsString> = words.iter().cloned().chain(config.options(&added)).collect();
+        let matches = usage::parse(&words).map_err(|error| refuse(&error, &words))?;
+        (Cli::from_arg_matches(&matches).map_err(|error| refuse(&error, &words))?, matches)
+    };
+    for entry in added.iter().filter(|entry| entry.setting.is_about_the_run()) {
+        ui.talk(&format!("{}: {} (from {})", entry.setting.key, entry.values.join("; "), config.place()));
+    }
+    let command = config::innermost(&matches).try_get_one::<String>(notify::OPTION).ok().flatten().cloned();
+    Ok((cli, Channels { command, is_typed, bell: config.bell() }))
+}
+
+/// Whether a journal has a mirror, or a worker that would have to be told of one.
+fn has_mirror(dir: &Path) -> bool {
+    let known = Remembered::current(dir).is_ok_and(|known| known.is_some());
+    known || block_on(async { Ok(worker_of(dir).await.is_some()) }).unwrap_or(false)
+}
+
 /// One thread: the engine syncs on the thread of its loop, and a paused clock must not run ahead of that.
-fn block_on(command: impl Future<Output = Outcome>) -> Outcome {
+fn block_on<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|e| {
-        Failure::new(Kind::Failed, format!("no event loop: {e}"), "raise the limits on open files (ulimit -n), then retry")
+        Failure::new(
+            Kind::Failed,
+            format!("can't start the event loop: {e}"),
+            "raise the limit on open files (ulimit -n), then retry",
+        )
     })?;
     let outcome = runtime.block_on(command);
     // A thread that still reads the terminal must not hold the program.
@@ -94,60 +173,33 @@ fn block_on(command: impl Future<Output = Outcome>) -> Outcome {
 }
 
 /// Diagnostics, only when asked for: the journal is the record, not the log.
-fn log_to_stderr() {
-    let asked = std::env::var("WINDLASS_LOG").or_else(|_| std::env::var("RUST_LOG"));
-    if let Ok(filter) = asked {
+fn log_to_stderr(verbose: u8) {
+    let named = std::env::var("WINDLASS_LOG").or_else(|_| std::env::var("RUST_LOG")).ok();
+    let asked = (verbose > 1).then(|| "debug".to_owned());
+    if let Some(filter) = named.or(asked) {
         let filter = tracing_subscriber::EnvFilter::new(filter);
-        tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
+        tracing_subscriber::fmt()
+            .with_env_filter(filter)
+            .with_writer(std::io::stderr)
+            .with_ansi(std::io::stderr().is_terminal())
+            .init();
     }
 }
 
 /// Help and version go to stdout; everything else is one line and what to type.
-fn refuse(error: &clap::Error) -> ExitCode {
+fn refuse(error: &clap::Error, words: &[OsString]) -> ExitCode {
     if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) {
         // With stdout gone there is nobody left to read it.
         let _ = error.print();
         return ExitCode::SUCCESS;
     }
-    let ui = Ui::new(Format::Table);
     if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
         let _ = error.print();
         return ExitCode::from(Kind::Usage.code());
     }
-    let failure = usage_failure(error);
-    ui.fail(&failure);
+    let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
+    let colour = !words.iter().any(|word| word == "--no-color");
+    let failure = usage::failure(error, &words);
+    Ui::new(Format::Table, Detail::Normal, colour).fail(&failure);
     ExitCode::from(failure.kind.code())
-}
-
-fn usage_failure(error: &clap::Error) -> Failure {
-    let path = command_path();
-    let help = format!("{path} --help");
-    let text = error.to_string();
-    let mut paragraph = text.lines().take_while(|line| !line.is_empty()).map(str::trim);
-    let mut message = paragraph.next().unwrap_or_default().trim_start_matches("error: ").to_owned();
-    let more: Vec<&str> = paragraph.collect();
-    if !more.is_empty() {
-        message = format!("{message} {}", more.join(" "));
-    }
-    if let (ErrorKind::InvalidSubcommand, Some(ContextValue::String(name))) =
-        (error.kind(), error.get(ContextKind::InvalidSubcommand))
-    {
-        let close = match error.get(ContextKind::SuggestedSubcommand) {
-            Some(ContextValue::Strings(close)) => close.first().cloned(),
-            Some(ContextValue::String(close)) => Some(close.clone()),
-            Some(_) | None => None,
-        };
-        let (what, there) =
-            if path == "windlass" { ("command", "") } else { ("workflow", "; there are cluster-update and eus-update") };
-        let next = close.map_or(help, |close| format!("{path} {close}    if that is what you meant"));
-        return Failure::usage(format!("there is no {what} {name}{there}"), next);
-    }
-    Failure::usage(message, help)
-}
-
-/// The words of the command line that named a command, for the advice.
-fn command_path() -> String {
-    let known = Cli::command();
-    let first = std::env::args().skip(1).find(|word| known.find_subcommand(word).is_some());
-    first.map_or_else(|| "windlass".to_owned(), |word| format!("windlass {word}"))
 }

@@ -42,13 +42,13 @@ impl Trust {
             Self::Ours | Self::Named => Ok(()),
             Self::Stranger => {
                 let key = archive.signer.as_deref().unwrap_or_default();
-                let message = format!("{name} is whole, and signed with a key that is not known here: {key}");
-                let next = format!("compare the key with whoever exported it, then `windlass {command} {name} --signer {key}`");
+                let message = format!("{name} is unchanged, but signed with an unknown key: {key}");
+                let next = format!("check the key with the exporter, then `windlass {command} {name} --signer {key}`");
                 Err(Failure::new(Kind::NeedsPerson, message, next))
             }
             Self::Nobody => {
-                let message = format!("{name} has format {}, which proves nothing: anybody can have changed it", archive.format);
-                let next = "export it again where its journal is, with this windlass: `windlass export RUN FILE`";
+                let message = format!("{name} can't be verified: its format {} has no signature", archive.format);
+                let next = "export it again from its journal with this version: `windlass export RUN FILE`";
                 Err(Failure::new(Kind::NeedsPerson, message, next))
             }
         }
@@ -78,13 +78,13 @@ pub(crate) fn read_all(path: &Path) -> Result<(Archive, Vec<Record>), Failure> {
 
 fn refused(path: &Path, error: &ReadError) -> Failure {
     let (kind, next) = match error {
-        ReadError::Io(_) => (Kind::Failed, "check that you may read it, then retry"),
+        ReadError::Io(_) => (Kind::Failed, "check that you can read it, then retry"),
         ReadError::Foreign(_) => (Kind::Usage, NO_EXPORT),
         ReadError::NewerFormat { .. } | ReadError::UnknownEvent { .. } => {
             (Kind::Damaged, "use the windlass that wrote it, or a newer one; nothing was changed")
         }
         ReadError::Wrong { .. } => {
-            (Kind::Damaged, "do not rely on it: have it exported again where its journal is (`windlass export RUN FILE`)")
+            (Kind::Damaged, "don't rely on it; export it again from its journal (`windlass export RUN FILE`)")
         }
     };
     Failure::new(kind, format!("{}: {error}", path.display()), next)

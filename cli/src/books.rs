@@ -81,7 +81,7 @@ impl Books {
         match (view, damage) {
             (Some(view), damage) => Ok(ReadRun { view, damage }),
             (None, Some(error)) => Err(error.into()),
-            (None, None) => Err(no_such_run(&run.to_string())),
+            (None, None) => Err(no_such_run(&format!("{run:#}"))),
         }
     }
 
@@ -111,6 +111,26 @@ impl Books {
         self.reader.records_of(run)
     }
 
+    /// The run that is meant where none is named: the only open one.
+    pub(crate) fn only_open(&self) -> Result<RunId, Failure> {
+        let readable = self.reader.runs();
+        let open: Vec<RunId> = readable.runs.iter().filter(|head| !head.ended).map(|head| head.run).collect();
+        match (open.as_slice(), readable.damage) {
+            (_, Some(damage)) => Err(damage.into()),
+            ([run], None) => Ok(*run),
+            ([], None) => Err(Failure::not_found("no run is open", "`windlass list` shows all runs")),
+            (several, None) => {
+                let message = format!("{} runs are open: {}", several.len(), names(several).join(", "));
+                Err(Failure::usage(message, "name the one you mean; `windlass list --open` shows what each is doing"))
+            }
+        }
+    }
+
+    /// The run that was named, or else the only open one.
+    pub(crate) fn resolve_or_open(&self, text: Option<&str>) -> Result<RunId, Failure> {
+        text.map_or_else(|| self.only_open(), |text| self.resolve(text))
+    }
+
     /// The run that a full id, or a unique beginning or end of one, means.
     pub(crate) fn resolve(&self, text: &str) -> Result<RunId, Failure> {
         // As copied from a line of ours: `run …708192a3`.
@@ -133,9 +153,8 @@ impl Books {
             ([], Some(damage)) => Err(damage.into()),
             ([], None) => Err(no_such_run(text)),
             (several, _) => {
-                let list = several.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-                let next = "give the last eight characters, or the whole id".to_owned();
-                Err(Failure::usage(format!("{text} may mean several runs: {list}"), next))
+                let message = format!("{text} matches {} runs: {}", several.len(), names(several).join(", "));
+                Err(Failure::usage(message, "use one of these ids"))
             }
         }
     }
@@ -154,10 +173,27 @@ pub(crate) async fn worker_of(dir: &Path) -> Option<LockOwner> {
     serde_json::from_str(&text).ok()
 }
 
-/// Whether a text is the beginning or the end of a run's id.
+/// Whether a text is the beginning or the end of a run's id, or the beginning of its short one.
 pub(crate) fn fits(run: RunId, part: &str) -> bool {
     let id = run.to_string();
-    id.starts_with(part) || id.ends_with(part)
+    id.starts_with(part) || id.ends_with(part) || format!("{run:#}").starts_with(part)
+}
+
+/// What to call runs that stand side by side: their short ids, longer ones for those that share theirs.
+pub(crate) fn names(runs: &[RunId]) -> Vec<String> {
+    let ids: Vec<String> = runs.iter().map(ToString::to_string).collect();
+    let name = |(run, id): (&RunId, &String)| {
+        let short = format!("{run:#}");
+        let shared = |end: &str| ids.iter().filter(|other| other.ends_with(end)).count() > 1;
+        let ends = (0..=id.len() - short.len()).rev().map(|from| &id[from..]).filter(|end| !end.starts_with('-'));
+        ends.skip_while(|end| shared(end)).next().unwrap_or(id).to_owned()
+    };
+    runs.iter().zip(&ids).map(name).collect()
+}
+
+/// Whether a run should be under way and is driven by no worker: it was stopped, it crashed, or its machine was restarted.
+pub(crate) fn is_interrupted(run: &OpenRun, worker: Option<&LockOwner>) -> bool {
+    worker.is_none() && run.ended.is_none() && !run.waits_for_people()
 }
 
 fn fold_into(runs: &mut BTreeMap<RunId, OpenRun>, record: &Record) {
@@ -168,10 +204,30 @@ fn fold_into(runs: &mut BTreeMap<RunId, OpenRun>, record: &Record) {
 }
 
 fn no_run_yet() -> Failure {
-    Failure::not_found("there is no run in this journal yet".to_owned(), "`windlass start` makes one")
+    Failure::not_found("there is no run in this journal yet", "`windlass start` creates one")
 }
 
 /// What to say of a run that the journal does not have.
 pub(crate) fn no_such_run(text: &str) -> Failure {
     Failure::not_found(format!("there is no run {text} in this journal"), "`windlass list` shows the runs")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn runs_that_share_a_short_id_are_told_apart() {
+        let id = |text: &str| text.parse::<RunId>().expect("an id");
+        let runs = [
+            id("018f2b6c-1d2e-7a3b-8c4d-5e6f708192a3"),
+            id("018f2b6c-1d2e-7a3b-8c4d-5e60708192a3"),
+            id("018f2b6c-1d2e-7a3b-8c4d-5e6f00000000"),
+            id("018f2b6c-1d2e-7a3b-8c40-1e6f00000001"),
+            id("018f2b6c-1d2e-7a3b-8c41-1e6f00000001"),
+        ];
+        let expect = ["f708192a3", "0708192a3", "00000000", "0-1e6f00000001", "1-1e6f00000001"];
+        assert_eq!(names(&runs), expect);
+        assert!(runs.iter().zip(&expect).all(|(run, name)| fits(*run, name)));
+    }
 }

@@ -1,55 +1,42 @@
 //! The calendar of a run, as the command line gives it.
 
-use std::io::Read as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use windlass_activities::windows::{Calendar, CalendarError};
 
 use crate::failure::{Failure, Kind};
+use crate::text_file;
+use crate::zone;
 
 /// Options that say when work is allowed.
 #[derive(clap::Args, Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct CalendarArgs {
-    /// When work is allowed, may be repeated: "Sat,Sun 22:00-06:00 Europe/Berlin", "cron 0 22 * * 6 8h Europe/Berlin" or
-    /// "2026-12-05 22:00..2026-12-06 06:00 Europe/Berlin" [default: always]
+    /// When work is allowed: "Sat,Sun 22:00-06:00 Europe/Berlin", "2026-12-05 22:00-06:00 Europe/Berlin" or
+    /// "cron 0 22 * * 6 8h Europe/Berlin"; may be repeated [default: always]
     #[arg(long, value_name = "WINDOW", conflicts_with = "windows")]
     window: Vec<String>,
-    /// A file that says when work is allowed
+    /// A YAML file that says when work is allowed; docs/windows.md shows one
     #[arg(long, value_name = "FILE")]
     windows: Option<PathBuf>,
-    /// Days without work and why, may be repeated: "2026-12-24..2027-01-02 year end"
+    /// Days without work, first and last included, and why: "2026-12-24 - 2027-01-02 year end"; may be repeated
     #[arg(long, value_name = "DAYS")]
     blackout: Vec<String>,
 }
-
-/// A calendar has a few dozen lines; this is another sort of file.
-const LARGEST_FILE: u64 = 256 * 1024;
 
 impl CalendarArgs {
     /// The calendar that the options describe; none if work is always allowed.
     pub(crate) fn calendar(&self) -> Result<Option<Calendar>, Failure> {
         let Some(path) = &self.windows else {
-            return Calendar::from_flags(&self.window, &self.blackout).map_err(|error| refuse(&error, ""));
+            return Calendar::from_flags(&self.window, &self.blackout, zone::name()).map_err(|error| refuse(&error));
         };
-        let calendar = Calendar::parse(&read(path)?).map_err(|error| refuse(&error, &format!("{}: ", path.display())))?;
-        calendar.with_blackouts(&self.blackout).map(Some).map_err(|error| refuse(&error, ""))
+        let text = text_file::read(path, "the maintenance windows")?;
+        let calendar = Calendar::parse(&text).map_err(|error| text_file::wrong(path, &error.to_string()))?;
+        calendar.with_blackouts(&self.blackout).map(Some).map_err(|error| refuse(&error))
     }
 }
 
-fn refuse(error: &CalendarError, file: &str) -> Failure {
-    Failure::with_advice(Kind::Usage, &format!("{file}{error}"), "docs/windows.md says how calendars are written")
-}
-
-fn read(path: &Path) -> Result<String, Failure> {
-    let failed = |error: &std::io::Error| Failure::io("reading", path, error);
-    let file = std::fs::File::open(path).map_err(|error| failed(&error))?;
-    let mut text = String::new();
-    file.take(LARGEST_FILE + 1).read_to_string(&mut text).map_err(|error| failed(&error))?;
-    if text.len() as u64 > LARGEST_FILE {
-        let message = format!("{} is larger than a calendar can be", path.display());
-        return Err(Failure::usage(message, "name the calendar with --windows FILE"));
-    }
-    Ok(text)
+fn refuse(error: &CalendarError) -> Failure {
+    Failure::with_advice(Kind::Usage, &error.to_string(), "docs/windows.md describes the format")
 }
 
 #[cfg(test)]
@@ -106,12 +93,8 @@ mod tests {
             "there is no time zone Europe/Berln",
             "did you mean Europe/Berlin?",
         );
-        check(
-            &["--blackout", "2026-12-24"],
-            Kind::Usage,
-            "blackout 2026-12-24: there is no window it could be cut from",
-            "add --window",
-        );
+        let freeze = parse(&["--blackout", "2026-12-24"]).unwrap().unwrap();
+        assert_eq!((freeze.zone.as_str(), freeze.blackouts.len()), (zone::name(), 1));
         let (none, large) = (file("zone: UTC\n"), file(&"#".repeat(300 * 1024)));
         let path = |file: &tempfile::NamedTempFile| file.path().to_str().unwrap().to_owned();
         check(
@@ -123,11 +106,11 @@ mod tests {
         check(
             &["--windows", &path(&large)],
             Kind::Usage,
-            &format!("{} is larger than a calendar can be", path(&large)),
-            "name the calendar with --windows FILE",
+            &format!("{} is too large for the maintenance windows: it has more than 256 KiB", path(&large)),
+            "check that this is the file you meant",
         );
         let missing = parse(&["--windows", "no-such-calendar.yaml"]).unwrap_err();
         assert_eq!(missing.kind, Kind::Failed);
-        assert!(missing.message.starts_with("reading no-such-calendar.yaml: "), "{}", missing.message);
+        assert!(missing.message.starts_with("reading the maintenance windows in no-such-calendar.yaml: "), "{}", missing.message);
     }
 }

@@ -7,19 +7,21 @@ use std::time::Duration;
 
 use windlass_engine::control::{Request, What, text_digest};
 use windlass_engine::journal::{DiskJournal, Journal, RecoveryNote};
-use windlass_engine::remote::{Listener, Remote};
+use windlass_engine::remote::Listener;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{
-    Clock, Event, OpenRun, Registry, RunId, Scrutiny, Until, Update, Worker, WorkerHandle, WorkerOptions, WorkerReport,
+    Clock, Event, OpenRun, Registry, RunEnd, RunId, Scrutiny, Until, Update, Worker, WorkerHandle, WorkerOptions, WorkerReport,
 };
 
 use crate::app::App;
-use crate::clock;
+use crate::books::{Books, worker_of};
 use crate::failure::{Exit, Failure, Kind, Outcome};
-use crate::live::{Ending, Feed, Stage, Teller};
+use crate::live::{Ending, Feed, Stage, Teller, watch_remote};
 use crate::mirror::Mirror;
+use crate::notify::Notifier;
 use crate::ownership::{self, Ownership};
-use crate::render::logbook;
+use crate::render::result::{result, way_on};
+use crate::render::{change, logbook};
 use crate::tell;
 use crate::ui::Ui;
 use crate::words;
@@ -83,6 +85,10 @@ impl Drive<'_> {
         if self.jumping {
             stage = stage.jumping();
         }
+        // A rehearsal owns no cluster, and calls nobody.
+        if self.ownership.is_some() {
+            stage = stage.notifying(Notifier::driving(self.app, &self.dir));
+        }
         let worker = Worker::new(Box::new(self.journal), self.registry, self.clock.clone(), options);
         let handle = worker.handle();
         if self.stand_in {
@@ -108,6 +114,7 @@ impl Drive<'_> {
             Some(held) => held.release(&self.app.ui).await,
             None => None,
         };
+        stage.notified().await;
         let report = report.map_err(|windlass_engine::WorkerError::Journal(error)| error)?;
         match lost {
             // Whoever came after the last step of all took nothing away.
@@ -117,8 +124,8 @@ impl Drive<'_> {
     }
 }
 
-/// How long the person of a rehearsal takes to mend what a gate asks for.
-const MENDING: Duration = Duration::from_secs(15 * 60);
+/// How long the person of a rehearsal takes to do what a gate asks for.
+const DECIDING: Duration = Duration::from_secs(15 * 60);
 
 /// Approves every gate that opens, after a while.
 async fn approve_all(handle: WorkerHandle, clock: Arc<dyn Clock>) {
@@ -127,52 +134,65 @@ async fn approve_all(handle: WorkerHandle, clock: Arc<dyn Clock>) {
         let Update::Recorded(record) = update else { continue };
         let (run, by) = (record.run, "rehearsal".to_owned());
         if let Event::GateOpened { gate, text, .. } = &record.event {
-            clock.sleep_until(record.at.plus(MENDING)).await;
+            clock.sleep_until(record.at.plus(DECIDING)).await;
             let what = What::Approve { gate: gate.clone(), in_advance: false, seen: Some(text_digest(text)), plan: None };
             // One that was approved in advance is open no longer.
-            let _ =
-                handle.tell(Request { run, by, reason: Some("mended, as far as a rehearsal can tell".to_owned()), what }).await;
+            let _ = handle.tell(Request { run, by, reason: Some("approved by the rehearsal".to_owned()), what }).await;
         }
     }
 }
 
 /// What to say when the worker's task itself ended badly.
 pub(crate) fn broke_down(error: &tokio::task::JoinError) -> Failure {
-    let next = "`windlass resume`; nothing acknowledged is lost. This is a bug in windlass: please report it";
-    Failure::new(Kind::Failed, format!("the worker broke down: {error}"), next)
+    let next = "`windlass resume`; no progress was lost. This is a bug in windlass, please report it";
+    Failure::new(Kind::Failed, format!("the worker crashed: {error}"), next)
 }
 
 /// Follows a run that the worker of another process drives.
 pub(crate) async fn follow(app: &App, dir: &Path, run: RunId) -> Outcome {
-    let clock = clock::settings(app).clock;
-    let remote = Remote::connect(dir).await.map_err(|e| tell::remote_failure(&e))?;
-    let watch = remote.watch().await.map_err(|e| tell::remote_failure(&e))?;
-    let mut stage = Stage::new(&app.ui, dir, clock.clone(), Some(run));
-    let teller = Teller::Remote(dir.to_owned(), clock);
-    let (ending, _) = stage.watch::<()>(Feed::Remote(watch), &teller, None).await?;
-    let view = stage.view(run);
-    Ok(view.map_or(Exit::NeedsPerson, |view| conclude(app, std::slice::from_ref(&view.state), ending)))
+    let (ending, run) = watch_remote(app, dir, run).await?;
+    Ok(conclude_watched(app, dir, run, ending).await)
 }
 
-/// Says what opening the journal had to mend.
+/// Says how a run stands that another process drives. To stop watching stops nothing.
+async fn conclude_watched(app: &App, dir: &Path, run: Option<OpenRun>, ending: Ending) -> Exit {
+    let Some(run) = run else { return Exit::NeedsPerson };
+    if ending == Ending::Interrupted && run.ended.is_none() && worker_of(dir).await.is_some() {
+        app.ui.talk(&format!("run {:#} continues in its worker\nnext: windlass status --watch {:#}", run.run, run.run));
+        return Exit::NeedsPerson;
+    }
+    conclude(app, &[run], ending)
+}
+
+/// Shows a run live while another process drives it; `false` if none does, or if it has ended.
+pub(crate) async fn watch(app: &App, run: &str) -> Result<bool, Failure> {
+    let books = Books::open(&app.journal()?)?;
+    let run = books.resolve(run)?;
+    if books.worker().await.is_none() || books.run(run)?.view.state.ended.is_some() {
+        return Ok(false);
+    }
+    follow(app, &books.dir, run).await.map(|_| true)
+}
+
+/// Says what opening the journal had to repair.
 fn say_recovery(ui: &Ui, journal: &DiskJournal) {
     for note in journal.recovery() {
         match note {
             RecoveryNote::TailCut { segment, bytes, last_good } => ui.talk(&format!(
-                "journal: {} ended in {bytes} bytes that were never acknowledged; cut after record {last_good}",
+                "journal: removed an incomplete last write from {} ({bytes} bytes after record {last_good}); no progress was lost",
                 segment.display()
             )),
             // A new journal has no store yet; that is no news.
             RecoveryNote::StoreRebuilt { .. } if journal.incarnation() == 1 => {}
             RecoveryNote::StoreRebuilt { reason, records, moved_to } => {
-                let moved = moved_to.as_ref().map(|path| format!("; the old one is at {}", path.display())).unwrap_or_default();
-                ui.talk(&format!("journal: the store was made anew from the log, {records} records: {reason}{moved}"));
+                let moved = moved_to.as_ref().map(|path| format!("; the old one was moved to {}", path.display())).unwrap_or_default();
+                ui.talk(&format!("journal: rebuilt the index of {records} records: {reason}{moved}"));
             }
             RecoveryNote::StoreLost { reason } => {
-                ui.talk(&format!("journal: the store can't be used, runs are read from the log: {reason}"));
+                ui.talk(&format!("journal: the index can't be used, reading runs takes longer: {reason}"));
             }
             RecoveryNote::StoreCaughtUp { records } => {
-                tracing::debug!(records, "the store lacked the last records and was given them");
+                tracing::debug!(records, "added the last records, which the store lacked");
             }
         }
     }
@@ -183,12 +203,12 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: Ending) -> Exit {
     let mut exit = Exit::Done;
     for run in runs {
         let (line, next, one) = conclusion(run, ending);
-        app.ui.talk(&line);
+        app.ui.prose(&line);
         for held in run.held.iter().filter(|_| run.ended.is_some()) {
-            app.ui.talk(&format!("still out: {}{}: {}", held.0, words::was(&held.1.prior), held.1.text));
+            app.ui.insist(&format!("not reverted: {}", change::with_way_back(held.1).join("\n")));
         }
         for command in next {
-            app.ui.talk(&format!("next: {command}"));
+            app.ui.insist(&format!("next: {command}"));
         }
         exit = worst(exit, one);
     }
@@ -207,28 +227,39 @@ fn conclusion(run: &OpenRun, ending: Ending) -> (String, Vec<String>, Exit) {
     let id = run.run;
     let took = words::duration(run.last_at.since(run.started_at));
     match RunStatus::of(run) {
-        RunStatus::Completed => (format!("run {id} completed after {took}"), Vec::new(), Exit::Done),
+        RunStatus::Completed => {
+            let output = if let Some(RunEnd::Completed(output)) = &run.ended { result(output) } else { None };
+            let output = output.map(|output| format!(": {output}")).unwrap_or_default();
+            (format!("run {id:#} completed after {took}{output}"), Vec::new(), Exit::Done)
+        }
         status @ (RunStatus::Failed | RunStatus::Cancelled) => {
             let error = match &run.ended {
-                Some(windlass_engine::RunEnd::Failed(error) | windlass_engine::RunEnd::Cancelled(error)) => error.clone(),
-                Some(windlass_engine::RunEnd::Completed(_)) | None => String::new(),
+                Some(RunEnd::Failed(error) | RunEnd::Cancelled(error)) => error.clone(),
+                Some(RunEnd::Completed(_)) | None => String::new(),
             };
-            let error = if error == status.as_str() { String::new() } else { format!(": {error}") };
-            (format!("run {id} {status} after {took}{error}"), vec![format!("windlass history {id}")], Exit::RunFailed)
+            let (error, again) = way_on(&error);
+            let again = again.map(str::to_owned);
+            let error = if error == status.as_str() { String::new() } else { format!(": {}", words::local_times(&error)) };
+            let next = std::iter::once(format!("windlass history {id:#}")).chain(again).collect();
+            (format!("run {id:#} {status} after {took}{error}"), next, Exit::RunFailed)
         }
         RunStatus::Parked => {
             let why = logbook::standstill(run).unwrap_or_default();
-            (format!("run {id} is parked: {why}"), vec![format!("windlass explain {id}")], Exit::NeedsPerson)
+            (
+                format!("run {id:#} is parked: {}", words::local_times(&why)),
+                vec![format!("windlass explain {id:#}")],
+                Exit::NeedsPerson,
+            )
         }
         RunStatus::Running | RunStatus::Waiting if ending == Ending::Interrupted => {
             let step = crate::render::list::step(run).map(|step| format!(" at: {step}")).unwrap_or_default();
-            (format!("run {id} is left{step}; nothing is lost"), vec![format!("windlass resume {id}")], Exit::NeedsPerson)
+            (format!("run {id:#} stopped{step}. Progress is saved"), vec![format!("windlass resume {id:#}")], Exit::NeedsPerson)
         }
         RunStatus::Running | RunStatus::Waiting => {
             let gates: Vec<String> = run.open_gates().map(str::to_owned).collect();
-            let mut next: Vec<String> = gates.iter().map(|gate| format!("windlass approve {id} {gate} --reason '…'")).collect();
-            next.push(format!("windlass resume {id}"));
-            (format!("run {id} waits for a person at gate {}", gates.join(", ")), next, Exit::NeedsPerson)
+            let mut next: Vec<String> = gates.iter().map(|gate| format!("windlass approve {id:#} {gate} --reason '…'")).collect();
+            next.push(format!("windlass resume {id:#}"));
+            (format!("run {id:#} is waiting for approval at gate {}", gates.join(", ")), next, Exit::NeedsPerson)
         }
     }
 }

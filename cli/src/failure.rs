@@ -5,6 +5,8 @@ use std::path::Path;
 use windlass_engine::control::Refusal;
 use windlass_engine::journal::JournalError;
 
+use crate::words;
+
 /// Why a command did not do what it was asked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Kind {
@@ -76,7 +78,10 @@ pub(crate) type Outcome = Result<Exit, Failure>;
 impl Failure {
     /// An error of a kind, with what to do.
     pub(crate) fn new(kind: Kind, message: impl Into<String>, next: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), next: next.into() }
+        let message = message.into();
+        // What was typed is quoted as it was typed.
+        let message = if kind == Kind::Usage { message } else { words::local_times(&message).into_owned() };
+        Self { kind, message, next: next.into() }
     }
 
     /// The command line asks for something that cannot be.
@@ -91,7 +96,7 @@ impl Failure {
 
     /// A file or a stream did not do what was asked.
     pub(crate) fn io(action: &str, path: &Path, error: &std::io::Error) -> Self {
-        let next = format!("check that {} is there and that you may use it, then retry", path.display());
+        let next = format!("check that {} exists and that you have access to it, then retry", path.display());
         Self::new(Kind::Failed, format!("{action} {}: {error}", path.display()), next)
     }
 
@@ -109,12 +114,13 @@ impl From<JournalError> for Failure {
         let (kind, next) = match &error {
             JournalError::Corrupt { .. } => (
                 Kind::Damaged,
-                "`windlass verify` shows the extent; restore a copy of the journal, or `windlass repair` without one".to_owned(),
+                "`windlass verify` shows the damage; restore a copy of the journal, or use `windlass repair` if there is none"
+                    .to_owned(),
             ),
             JournalError::BadIdentity { path } => (
                 Kind::Damaged,
                 format!(
-                    "put {} back from a copy; removed, the journal gets another name, and runs that it adopted are another's",
+                    "restore {} from a copy; without it the journal gets a new id and loses the runs that it adopted",
                     path.display()
                 ),
             ),
@@ -123,20 +129,24 @@ impl From<JournalError> for Failure {
             }
             JournalError::Locked { owner } => (
                 Kind::Busy,
-                format!("look with `windlass list`, or stop that worker (`kill {}` on {}) and retry", owner.pid, owner.host),
+                format!("see `windlass list`, or stop that worker (`kill {}` on {}) and retry", owner.pid, owner.host),
             ),
             JournalError::Missing { .. } => {
-                (Kind::NotFound, "name the journal with --journal DIR, or make one with `windlass start`".to_owned())
+                (Kind::NotFound, "choose the journal with --journal DIR; `windlass start` creates one".to_owned())
             }
-            JournalError::NoSpace { path } => {
-                (Kind::Failed, format!("make room at {}, then `windlass resume`; nothing acknowledged is lost", path.display()))
-            }
+            JournalError::NoSpace { path } => (
+                Kind::Failed,
+                format!(
+                    "free up disk space under {}, then `windlass resume`. No progress was lost",
+                    path.parent().unwrap_or(path).display()
+                ),
+            ),
             JournalError::SyncFailed { .. } => {
-                (Kind::Failed, "check the disk (dmesg), then `windlass resume`; it finds out what was written".to_owned())
+                (Kind::Failed, "check the disk (dmesg), then `windlass resume`, which checks what was written".to_owned())
             }
             JournalError::Conflict { .. } => (Kind::Failed, "run `windlass verify`, then retry".to_owned()),
             JournalError::TooLarge { .. } => (Kind::Usage, "make the input smaller, then retry".to_owned()),
-            JournalError::Io { path, .. } => (Kind::Failed, format!("check that you may read and write {}", path.display())),
+            JournalError::Io { path, .. } => (Kind::Failed, format!("check that you can read and write {}", path.display())),
         };
         Self::new(kind, error.to_string(), next)
     }
@@ -147,42 +157,40 @@ impl From<Refusal> for Failure {
         let (kind, next) = match &refusal {
             Refusal::NoSuchRun { .. } => (Kind::NotFound, "`windlass list` shows the runs".to_owned()),
             Refusal::RunExists { .. } => (Kind::Usage, "`windlass list` shows the runs".to_owned()),
-            Refusal::RunEnded { run } => (Kind::Usage, format!("`windlass history {run}` shows how it ended")),
+            Refusal::RunEnded { run } => (Kind::Usage, format!("`windlass history {run:#}` shows how it ended")),
             Refusal::GateNotOpen { run, open, .. } => match open.first() {
-                Some(gate) => (Kind::NotFound, format!("windlass approve {run} {gate}")),
-                None => (Kind::NotFound, format!("`windlass explain {run}` says what it waits for")),
+                Some(gate) => (Kind::NotFound, format!("windlass approve {run:#} {gate}")),
+                None => (Kind::NotFound, format!("`windlass explain {run:#}` says what it is waiting for")),
             },
             Refusal::NotParked { run } | Refusal::NotPaused { run } => {
-                (Kind::Usage, format!("`windlass status {run}` shows where it stands"))
+                (Kind::Usage, format!("`windlass status {run:#}` shows its state"))
             }
             Refusal::AlreadyCancelling { run } => {
-                (Kind::Usage, format!("`windlass status {run}` shows what it still gives back"))
+                (Kind::Usage, format!("`windlass status {run:#}` shows what is still to be reverted"))
             }
             Refusal::OtherText { run, gate, asked, .. } => (
                 Kind::Usage,
-                format!("read it with `windlass status {run}`, then `windlass approve {run} {gate} --digest {asked}`"),
+                format!("read it with `windlass status {run:#}`, then `windlass approve {run:#} {gate} --digest {asked}`"),
             ),
-            Refusal::AlreadyPaused { run, .. } => (Kind::Usage, format!("`windlass unpause {run}` lets it go on")),
+            Refusal::AlreadyPaused { run, .. } => (Kind::Usage, format!("`windlass unpause {run:#}` lifts the pause")),
             Refusal::NoSuchStep { run, .. } => {
-                (Kind::NotFound, format!("`windlass status {run}` shows the open steps and their numbers"))
+                (Kind::NotFound, format!("`windlass status {run:#}` shows the open steps and their numbers"))
             }
             Refusal::AmbiguousStep { .. } => (Kind::Usage, "name the step by its number".to_owned()),
-            Refusal::WrongKind { run, .. } => {
-                (Kind::Usage, format!("`windlass explain {run}` shows what can be done with what is open"))
-            }
+            Refusal::WrongKind { run, .. } => (Kind::Usage, format!("`windlass explain {run:#}` shows what you can do")),
             Refusal::UnderWay { run, .. } => {
-                (Kind::Usage, format!("wait until it ends (`windlass history {run} --follow`), or stop the worker, then retry"))
+                (Kind::Usage, format!("wait until it ends (`windlass history {run:#} --follow`), or stop the worker, then retry"))
             }
-            Refusal::NothingToRetry { run, .. } => (Kind::Usage, format!("windlass resume {run}")),
+            Refusal::NothingToRetry { run, .. } => (Kind::Usage, format!("windlass resume {run:#}")),
             Refusal::NeedsOutput { run, command, .. } => {
-                (Kind::Usage, format!("windlass mark-done {run} {} --evidence '…' --result '{{…}}' --reason '…'", command.0))
+                (Kind::Usage, format!("windlass mark-done {run:#} {} --evidence '…' --result '{{…}}' --reason '…'", command.0))
             }
-            Refusal::BadOutput { .. } => (Kind::Usage, "mend the JSON behind --result, then retry".to_owned()),
+            Refusal::BadOutput { .. } => (Kind::Usage, "correct the JSON of --result, then retry".to_owned()),
             Refusal::Blank { what } => (Kind::Usage, format!("give the {what} in a few words")),
-            Refusal::TooLong { .. } => (Kind::Usage, "put the long part into a file and name that".to_owned()),
-            Refusal::BadTimeout { .. } => (Kind::Usage, "name a duration such as 90m or 2h".to_owned()),
+            Refusal::TooLong { .. } => (Kind::Usage, "put the long part into a file and refer to it".to_owned()),
+            Refusal::BadTimeout { .. } => (Kind::Usage, "use a duration such as 90m or 2h".to_owned()),
             Refusal::NoSuchWorkflow { .. } | Refusal::NoSuchActivity { .. } => {
-                (Kind::Usage, "the worker runs another build: stop it, then `windlass resume` with this one".to_owned())
+                (Kind::Usage, "the worker runs another version: stop it, then `windlass resume` with this one".to_owned())
             }
         };
         Self::new(kind, refusal.to_string(), next)

@@ -37,7 +37,7 @@ impl Intake {
             return if mark.run == run { Ok(Self { path, goes_on: true }) } else { Err(unfinished(&mark)) };
         }
         let text = serde_json::to_vec(&Mark { run, finish })
-            .map_err(|e| Failure::new(Kind::Failed, format!("the import can't be marked: {e}"), "retry"))?;
+            .map_err(|e| Failure::new(Kind::Failed, format!("the import can't be recorded: {e}"), "retry"))?;
         let write = || {
             let mut file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&path)?;
             file.write_all(&text)?;
@@ -78,6 +78,6 @@ fn read(dir: &Path) -> Result<Option<Mark>, Failure> {
 }
 
 fn unfinished(mark: &Mark) -> Failure {
-    let message = format!("the import of run {} was cut off, so only its beginning may be in the journal", mark.run);
+    let message = format!("the import of run {:#} was interrupted, so its history may be incomplete", mark.run);
     Failure::new(Kind::NeedsPerson, message, mark.finish.clone())
 }

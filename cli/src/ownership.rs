@@ -83,8 +83,8 @@ impl Ownership {
     /// What to say of a run that another journal goes on with; `None` if it is ours to drive.
     pub(crate) fn left_alone(&self, run: RunId) -> Option<Failure> {
         let adopter = self.held.adopted_elsewhere(run)?;
-        let message = format!("run {run} was adopted by {} into journal {} and goes on there", adopter.who, adopter.journal);
-        let next = "`windlass adopt --from MIRROR` takes it back, if that machine is lost";
+        let message = format!("run {run:#} was adopted by {} into journal {} and continues there", adopter.who, adopter.journal);
+        let next = "if that machine is lost, take the run back with `windlass adopt --from MIRROR`";
         Some(Failure::new(Kind::Busy, message, next))
     }
 
@@ -104,10 +104,10 @@ impl Ownership {
             Ok(Ok(Release::GivenBack)) => {}
             Ok(Ok(Release::Lost(lost))) => return Some(lost),
             Ok(Ok(Release::RunsOut)) => {
-                ui.talk("the cluster stays held for a while: the answer to the last write never came, it may still take effect");
+                ui.talk("the cluster lease is kept until it expires, because the result of the last write is unknown");
             }
-            Ok(Err(error)) => ui.talk(&format!("the cluster's lease could not be given back and runs out by itself: {error}")),
-            Err(_) => ui.talk("the cluster's lease could not be given back and runs out by itself: no answer"),
+            Ok(Err(error)) => ui.talk(&format!("could not release the cluster lease, it will expire on its own: {error}")),
+            Err(_) => ui.talk("could not release the cluster lease, it will expire on its own: no answer"),
         }
         None
     }
@@ -115,11 +115,11 @@ impl Ownership {
 
 /// What to say when another worker has taken the cluster.
 pub(crate) fn ousted(lost: &Lost) -> Failure {
-    let message = format!("{lost}; this worker has stopped, and nothing was sent since");
+    let message = format!("{lost}; this worker has stopped and changed nothing since");
     Failure::new(
         Kind::Busy,
         message,
-        "wait until that worker is done, then `windlass resume`: it leaves alone what went on elsewhere",
+        "wait until that worker is done, then `windlass resume`; runs that continued elsewhere are skipped",
     )
 }
 
@@ -128,13 +128,11 @@ impl From<LeaseError> for Failure {
         let (kind, next) = match &error {
             LeaseError::Driven { .. } => (
                 Kind::Busy,
-                "wait until that worker is done; if its machine is lost, `windlass adopt --from MIRROR` takes its runs over",
+                "wait until that worker is done; if its machine is lost, take over its runs with `windlass adopt --from MIRROR`",
             ),
             LeaseError::Lost(lost) => return ousted(lost),
-            LeaseError::Forbidden { .. } => {
-                (Kind::Failed, "`windlass rbac` prints what to have applied for this login, the namespace of the lease included")
-            }
-            LeaseError::Call { .. } => (Kind::Away, "mend the cause, then retry; nothing was changed"),
+            LeaseError::Forbidden { .. } => (Kind::Failed, "`windlass rbac` prints the permissions that this login needs"),
+            LeaseError::Call { .. } => (Kind::Away, "fix this and retry; nothing was changed"),
         };
         Self::new(kind, error.to_string(), next)
     }

@@ -9,11 +9,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use ring::rand::SystemRandom;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
+use windlass_activities::parse::decode;
 use windlass_engine::{Json, Timestamp};
 use windlass_workflows::{PlanFile, PlanFileError};
 
 use crate::failure::{Failure, Kind};
-use crate::words;
+use crate::{text_file, words};
 
 /// A plan file larger than this is none.
 const MOST_BYTES: u64 = 16 * 1024 * 1024;
@@ -27,7 +28,7 @@ const NEXT: &str = "make a new one with `windlass plan WORKFLOW … --out FILE`"
 /// Signs a plan and writes it to a file that only its owner can read.
 pub(crate) fn write(plan: PlanFile, path: &Path, key: &SigningKey) -> Result<(), Failure> {
     let text = plan.signed(key.public(), &|bytes| key.sign(bytes)).map_err(|e| {
-        let message = format!("the plan can't be written down: {e}");
+        let message = format!("the plan can't be written as JSON: {e}");
         Failure::new(Kind::Failed, message, "plan again")
     })?;
     let failed = |e| Failure::io("writing the plan to", path, &e);
@@ -42,9 +43,10 @@ pub(crate) fn read(path: &Path, now: Timestamp, trusted: &[String]) -> Result<Pl
     // What is no regular file says nothing of its length, and may have no end.
     File::open(path).map_err(failed)?.take(MOST_BYTES + 1).read_to_end(&mut text).map_err(failed)?;
     if text.len() as u64 > MOST_BYTES {
-        return Err(Failure::usage(format!("{} is no plan: it has more than {MOST_BYTES} bytes", path.display()), NEXT));
+        return Err(Failure::usage(format!("{} is not a plan file: it has more than {MOST_BYTES} bytes", path.display()), NEXT));
     }
-    PlanFile::read(&text, now, trusted).map_err(|error| refused(path, &error))
+    let text = decode(&text).map_err(|error| text_file::wrong(path, &error.to_string()))?;
+    PlanFile::read(text.as_bytes(), now, trusted).map_err(|error| refused(path, &error))
 }
 
 /// The input of a plan's run as a run takes it.
@@ -57,10 +59,13 @@ fn refused(path: &Path, error: &PlanFileError) -> Failure {
     match error {
         PlanFileError::Expired { made_at, expires_at } => {
             let (made, expired) = (words::moment(*made_at), words::moment(*expires_at));
-            Failure::usage(format!("{name}, made at {made}, has expired at {expired}"), NEXT)
+            Failure::usage(format!("{name}, made at {made}, expired at {expired}"), NEXT)
         }
-        PlanFileError::Stranger { key, .. } => {
-            Failure::usage(format!("{name} {error}"), format!("if you trust whoever made it, add --signer {key}"))
+        PlanFileError::Stranger { by, .. } => {
+            let next = format!(
+                "get the key from {by}, separately from the file (`windlass plan --out` printed it), then add --signer KEY"
+            );
+            Failure::usage(format!("{name} {error}"), next)
         }
         PlanFileError::Foreign(_)
         | PlanFileError::OtherFormat(_)
@@ -97,7 +102,7 @@ impl SigningKey {
     fn parse(bytes: &[u8], journal: &Path) -> Result<Self, Failure> {
         let key = Ed25519KeyPair::from_pkcs8(bytes).map_err(|e| {
             let name = journal.join(KEY_FILE).display().to_string();
-            Failure::usage(format!("{name} is no signing key: {e}"), "move it aside, then retry; a new one is made")
+            Failure::usage(format!("{name} is not a signing key: {e}"), "move it aside, then retry; a new one is created")
         })?;
         Ok(Self(key))
     }
@@ -105,12 +110,12 @@ impl SigningKey {
     fn make(journal: &Path, path: &Path) -> Result<Vec<u8>, Failure> {
         use std::os::unix::fs::DirBuilderExt as _;
         let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(journal);
-        made.map_err(|e| Failure::io("making the journal's directory", journal, &e))?;
+        made.map_err(|e| Failure::io("creating the journal's directory", journal, &e))?;
         let document = Ed25519KeyPair::generate_pkcs8(&SystemRandom::new()).map_err(|_| {
             Failure::new(
                 Kind::Failed,
-                "the system gives no randomness for a signing key",
-                "look at /dev/urandom, then plan again",
+                "can't create a signing key: the system gives no random data",
+                "check /dev/urandom, then plan again",
             )
         })?;
         let mut file = OpenOptions::new()
@@ -118,9 +123,9 @@ impl SigningKey {
             .create_new(true)
             .mode(0o600)
             .open(path)
-            .map_err(|e| Failure::io("making the key in", path, &e))?;
-        file.write_all(document.as_ref()).map_err(|e| Failure::io("making the key in", path, &e))?;
-        file.sync_all().map_err(|e| Failure::io("making the key in", path, &e))?;
+            .map_err(|e| Failure::io("creating the key in", path, &e))?;
+        file.write_all(document.as_ref()).map_err(|e| Failure::io("creating the key in", path, &e))?;
+        file.sync_all().map_err(|e| Failure::io("creating the key in", path, &e))?;
         Ok(document.as_ref().to_vec())
     }
 

@@ -8,17 +8,20 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use windlass_activities::openstack::{CloudAccess, Secret};
+use windlass_activities::parse;
 use windlass_engine::{Clock, Timestamp};
-use windlass_sim::hazards::Faults;
+use windlass_sim::hazards::{self, Faults};
 use windlass_sim::kube_ovn::real::{RealRaft, Settings};
 use windlass_sim::kube_ovn::{self, KubeOvnShape};
+use windlass_sim::scenario::BUILT_IN;
 use windlass_sim::serve::random_id;
-use windlass_sim::shape::NetworkPlugin;
+use windlass_sim::shape::{NetworkPlugin, PoolShape};
 use windlass_sim::snapshot::Snapshot;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
 use crate::failure::{Failure, Kind};
 use crate::ui::Ui;
+use crate::words::Lines as _;
 
 /// The heading of the options that shape a simulated cluster.
 const CLUSTER: &str = "Simulated cluster";
@@ -26,32 +29,32 @@ const CLUSTER: &str = "Simulated cluster";
 /// The shape of a simulated cluster.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct ShapeArgs {
-    /// Control-plane nodes and workers
+    /// Number of control-plane nodes and workers, for instance 3+6
     #[arg(long, value_name = "CONTROL+WORKERS", global = true, help_heading = CLUSTER)]
     nodes: Option<String>,
     /// Worker pools and their nodes, for instance worker=4,infra=2
     #[arg(long, value_name = "NAME=COUNT,…", global = true, help_heading = CLUSTER)]
     pools: Option<String>,
-    /// The release that is installed
+    /// The installed release
     #[arg(long, value_name = "VERSION", global = true, help_heading = CLUSTER)]
     version: Option<String>,
     /// Kube-OVN of this version on plain Kubernetes, instead of OpenShift
     #[arg(long, value_name = "VERSION", num_args = 0..=1, default_missing_value = kube_ovn::VERSION, value_parser = kube_ovn_version,
         global = true, help_heading = CLUSTER)]
     kube_ovn: Option<String>,
-    /// What connects the pods
+    /// Pod network plugin
     #[arg(long, value_name = "PLUGIN", value_parser = network, conflicts_with = "kube_ovn", global = true, help_heading = CLUSTER)]
     network: Option<NetworkPlugin>,
-    /// What it has beside the usual: windows, image-mode, virtual-machines, databases, node-health-checks, aro, multi-arch
+    /// What else the cluster has: windows, image-mode, virtual-machines, databases, node-health-checks, aro, multi-arch
     #[arg(long, value_name = "NAME,…", conflicts_with_all = ["kube_ovn", "from"], global = true, help_heading = CLUSTER)]
     with: Option<String>,
-    /// A snapshot of a real cluster, to be simulated as it is
+    /// Simulate this snapshot of a real cluster
     #[arg(long, value_name = "FILE", conflicts_with_all = ["nodes", "pools", "version", "kube_ovn"], global = true, help_heading = CLUSTER)]
     pub(crate) from: Option<PathBuf>,
-    /// What every random choice of the cluster follows from [default: 1, and an id of its own for each served cluster]
+    /// Random seed [default: 1; `windlass sim` also gives each cluster a new id]
     #[arg(long, value_name = "NUMBER", global = true, help_heading = CLUSTER)]
     seed: Option<u64>,
-    /// What goes wrong: hazards by number (F1,F7), built-in scenarios (calm, harsh, clock-jump) and scenario files, joined by commas
+    /// Faults to inject, separated by commas: numbers (F1,F7), built-in scenarios (harsh) and scenario files; `help` lists them
     #[arg(long, value_name = "NAME|FILE,…", global = true, help_heading = CLUSTER)]
     faults: Option<String>,
 }
@@ -65,12 +68,22 @@ impl ShapeArgs {
         self.seed.unwrap_or(SEED)
     }
 
+    /// The faults that were asked for.
+    pub(crate) fn faults(&self) -> Option<&str> {
+        self.faults.as_deref()
+    }
+
+    /// What `--faults` takes, if that is what was asked (`--faults help`).
+    pub(crate) fn faults_help(&self) -> Option<String> {
+        matches!(self.faults.as_deref().map(str::trim), Some("help" | "list" | "?")).then(faults_help)
+    }
+
     /// As [`ShapeArgs::plan`], for a cluster that is served: like real ones, it has an id that no other has, unless a seed is asked for.
     pub(crate) fn plan_served(&self) -> Result<PlannedSim, Failure> {
         let mut planned = self.plan(|_| {})?;
         if self.seed.is_none() && planned.shape.copied.is_none() {
             let id =
-                random_id().map_err(|e| Failure::new(Kind::Failed, format!("no random id can be made: {e}"), "add --seed 1"))?;
+                random_id().map_err(|e| Failure::new(Kind::Failed, format!("can't create a random id: {e}"), "add --seed 1"))?;
             planned.shape.cluster_id = Some(id.to_string());
         }
         Ok(planned)
@@ -96,7 +109,7 @@ impl ShapeArgs {
     fn shape(&self) -> Result<ClusterShape, Failure> {
         let mut shape = ClusterShape { seed: self.seed(), ..ClusterShape::default() };
         if let Some(version) = &self.version {
-            shape = shape.with_version(version);
+            shape = shape.clone().with_version(&whole_version(version, &shape.version)?);
         }
         if let Some(version) = &self.kube_ovn {
             shape.kube_ovn = Some(KubeOvnShape { version: version.clone(), ..KubeOvnShape::default() });
@@ -113,13 +126,50 @@ impl ShapeArgs {
             shape = shape.with_pools(pools).map_err(|e| instructed(&e.to_string()))?;
         }
         if let Some(nodes) = &self.nodes {
+            let pools = shape.pools.clone();
             shape = shape.with_nodes(nodes).map_err(|e| instructed(&e.to_string()))?;
+            if let Some(named) = &self.pools {
+                refuse_other_sizes(nodes, named, &pools, &shape.pools)?;
+            }
         }
         if let Some(names) = &self.with {
             shape = shape.with_add_ons(names).map_err(|e| instructed(&e.to_string()))?;
         }
         Ok(shape)
     }
+}
+
+fn faults_help() -> String {
+    let mut text = "Built-in scenarios:\n".to_owned();
+    for (name, what) in BUILT_IN {
+        text.line(format!("  {name:<10} {what}"));
+    }
+    let groups = [
+        ("OpenShift updates and reboots", hazards::all().collect::<Vec<_>>()),
+        ("Network migrations", hazards::NETWORK.iter().collect()),
+        ("Kube-OVN", hazards::KUBE_OVN.iter().collect()),
+    ];
+    for (title, hazards) in groups {
+        text.line(format!("\n{title}:"));
+        for hazard in hazards {
+            text.line(format!("  F{:<3} {}", hazard.number, hazard.title));
+        }
+    }
+    text.line("\nJoin several with commas: --faults F1,F7,harsh. docs/hazards.md has the format of scenario files.");
+    text
+}
+
+/// Refuses a number of nodes that leaves a pool another size than it was given. An empty pool takes what is left over.
+fn refuse_other_sizes(nodes: &str, named: &str, before: &[PoolShape], after: &[PoolShape]) -> Result<(), Failure> {
+    let kept = |pool: &PoolShape| pool.nodes == 0 || after.iter().any(|now| now.name == pool.name && now.nodes == pool.nodes);
+    if before.iter().all(kept) {
+        return Ok(());
+    }
+    let workers: usize = before.iter().map(|pool| pool.nodes).sum();
+    Err(Failure::usage(
+        format!("--nodes {nodes} and --pools {named} contradict each other: the pools have {workers} workers"),
+        "leave out one of them",
+    ))
 }
 
 /// A simulated cluster that is not built yet.
@@ -146,10 +196,10 @@ impl PlannedSim {
     /// As [`PlannedSim::start`], with real database servers of this machine under Kube-OVN.
     pub(crate) fn start_on_real_raft(mut self, clock: SimClock) -> Result<Sim, Failure> {
         let Some(kube_ovn) = &mut self.shape.kube_ovn else {
-            return Err(Failure::usage("there is no raft without Kube-OVN", "add --kube-ovn"));
+            return Err(Failure::usage("--raft needs Kube-OVN", "add --kube-ovn"));
         };
         let raft = RealRaft::new(Settings::default())
-            .map_err(|e| Failure::new(Kind::Failed, format!("no real raft can run here: {e}"), "leave out --raft real"))?;
+            .map_err(|e| Failure::new(Kind::Failed, format!("can't run real raft servers here: {e}"), "leave out --raft real"))?;
         kube_ovn.address_base = raft.address(1);
         let unbuildable =
             |e| Failure::usage(format!("the simulated cluster can't be built: {e}"), "change its nodes, pools or snapshot");
@@ -174,24 +224,34 @@ impl PlannedSim {
     }
 }
 
+/// Reads a release; a minor one stands for a version of it that is as old as the usual one.
+fn whole_version(text: &str, usual: &str) -> Result<String, Failure> {
+    let wrong = |error| Failure::usage(error, "write it as in: --version 4.16.30");
+    if let (Ok(minor), Err(_)) = (parse::minor(text), parse::version(text)) {
+        let patch = usual.rsplit('.').next().unwrap_or("0");
+        return Ok(format!("{minor}.{patch}"));
+    }
+    parse::version(text).map(|version| version.to_string()).map_err(wrong)
+}
+
 /// Reads a version of Kube-OVN; what follows the option without being one was not meant for it.
 fn kube_ovn_version(text: &str) -> Result<String, String> {
     let version = text.trim_start_matches('v');
-    let said = |_| format!("{text:?} is no version; write it as in --kube-ovn=1.13.2, or put --kube-ovn last");
+    let said = |_| format!("{text:?} is not a version; write it as in --kube-ovn=1.13.2, or put --kube-ovn last");
     semver::Version::parse(version).map(|version| version.to_string()).map_err(said)
 }
 
 /// Reads the name of a network plugin.
 fn network(text: &str) -> Result<NetworkPlugin, String> {
     let known = NetworkPlugin::ALL.map(NetworkPlugin::name).join(", ");
-    NetworkPlugin::named(text).ok_or_else(|| format!("{text:?} is no network plugin that is simulated; name one of: {known}"))
+    NetworkPlugin::named(text).ok_or_else(|| format!("{text:?} is not a simulated network plugin; use one of: {known}"))
 }
 
 /// The simulated cluster's errors say what could not be done, a colon, and what to do.
 fn instructed(text: &str) -> Failure {
     match text.split_once(": ") {
         Some((what, advice)) => Failure::usage(format!("can't {what}"), advice),
-        None => Failure::usage(text, "look at `windlass sim --help`"),
+        None => Failure::usage(text, "see `windlass sim --help`"),
     }
 }
 
@@ -203,12 +263,18 @@ fn epoch() -> DateTime<Utc> {
     DateTime::from_timestamp(EPOCH_SECONDS, 0).unwrap_or_default()
 }
 
+/// Reads a factor: `600`, `600x`.
+pub(crate) fn speed(text: &str) -> Result<f64, String> {
+    let factor = text.trim().trim_end_matches(['x', 'X', ' ']);
+    factor.parse().map_err(|_| format!("{text:?} is not a factor, as in 600"))
+}
+
 /// Refuses speeds at which nothing would happen.
 pub(crate) fn checked_speed(speed: f64) -> Result<f64, Failure> {
     if speed.is_finite() && speed > 0.0 {
         return Ok(speed);
     }
-    Err(Failure::new(Kind::Usage, format!("time can't pass at speed {speed}"), "write it as in: --speed 600"))
+    Err(Failure::new(Kind::Usage, format!("{speed} is not a valid speed"), "write it as in: --speed 600"))
 }
 
 /// The simulated cluster's time, as the engine's clock.

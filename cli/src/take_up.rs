@@ -11,6 +11,7 @@ use windlass_engine::{Activity as _, OpenRun, Timestamp};
 use crate::app::App;
 use crate::books::Books;
 use crate::failure::{Failure, Kind};
+use crate::words;
 
 /// How soon it is tried again, and the hosts are looked at.
 const PAUSE: Duration = Duration::from_secs(10);
@@ -68,11 +69,11 @@ impl TakeUp<'_> {
     async fn say(&self, outage: &mut Outage, failure: &Failure) {
         let hosts = match (outage.boots.len(), look_at_hosts(&self.settings.hosts, &outage.boots).await) {
             (0, _) => String::new(),
-            (_, Some(seen)) => format!(" The hosts were told to reboot: {seen}."),
-            (told, None) => format!(" {told} hosts were told to reboot."),
+            (_, Some(seen)) => format!(" The hosts are rebooting: {seen}."),
+            (told, None) => format!(" {told} hosts are rebooting."),
         };
-        let until = outage.until.to_datetime().format("%H:%M");
-        let words = format!("{}.{hosts} Waiting for it until {until}Z; Ctrl-C leaves the run as it is", failure.message);
+        let until = words::moment(outage.until);
+        let words = format!("{}.{hosts} Waiting until {until}; press Ctrl-C to stop and resume later", failure.message);
         if words != outage.said {
             self.app.ui.talk(&words);
             outage.said = words;

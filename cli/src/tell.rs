@@ -10,7 +10,6 @@ use windlass_engine::remote::{Remote, RemoteError};
 use windlass_engine::{Clock, RunId};
 
 use crate::app::App;
-use crate::books::Books;
 use crate::clock;
 use crate::failure::{Exit, Failure, Kind, Outcome};
 use crate::procedure;
@@ -20,16 +19,15 @@ use crate::procedure;
 pub(crate) enum Told {
     /// The worker that drives the run; it acts at once.
     Worker,
-    /// Nobody drives the run; the next worker acts on it.
+    /// No worker drives the run; the next one acts on it.
     Offline,
 }
 
 impl Told {
-    /// What happens now.
-    pub(crate) fn in_words(self, run: RunId) -> String {
-        match self {
-            Self::Worker => "its worker goes on".to_owned(),
-            Self::Offline => format!("no worker drives it now; `windlass resume {run}` goes on"),
+    /// Says what to type next, if the run does not go on by itself.
+    pub(crate) fn next(self, app: &App, run: RunId) {
+        if self == Self::Offline {
+            app.ui.talk(&format!("next: windlass resume {run:#}"));
         }
     }
 }
@@ -60,15 +58,15 @@ pub(crate) fn request(run: RunId, reason: Option<String>, what: What) -> Request
     Request { run, by: who(), reason, what }
 }
 
-/// Tells a run something for a command that has nothing else to do, and says that it is done.
-pub(crate) async fn carry_out(app: &App, run: &str, reason: Option<String>, what: What, said: &str) -> Outcome {
-    let dir = app.journal()?;
-    let run = Books::open(&dir)?.resolve(run)?;
-    // Neither moves a run, so there is nothing to say of what happens next.
+/// Tells a run something, and says that it is done.
+pub(crate) async fn carry_out(app: &App, run: RunId, reason: Option<String>, what: What, done: &str) -> Outcome {
+    // Neither moves a run, so nothing follows.
     let moves = !matches!(what, What::Pause | What::Note { .. });
-    let told = tell(&dir, &clock::settings(app).clock, request(run, reason, what)).await?;
-    let next = if moves { format!("; {}", told.in_words(run)) } else { String::new() };
-    app.ui.talk(&format!("run {run}: {said}{next}"));
+    let told = tell(&app.journal()?, &clock::settings(app).clock, request(run, reason, what)).await?;
+    app.ui.talk(&format!("run {run:#}: {done}"));
+    if moves {
+        told.next(app, run);
+    }
     Ok(Exit::Done)
 }
 
@@ -107,8 +105,8 @@ async fn tell_worker(dir: &Path, request: &Request) -> Result<Option<Told>, Fail
         // The command has seen the run in the journal, so it is there.
         Ok(Err(Refusal::NoSuchRun { run })) => Err(Failure::new(
             Kind::Busy,
-            format!("the worker that holds the journal does not drive run {run}"),
-            "`windlass list` names the worker: stop it, then retry and `windlass resume`",
+            format!("the worker on this journal does not drive run {run:#}"),
+            "stop that worker (`windlass list` names it), then retry",
         )),
         Ok(answer) => {
             answer?;
@@ -128,13 +126,15 @@ pub(crate) fn open(dir: &Path, clock: &Arc<dyn Clock>) -> Result<DiskJournal, Jo
 /// What to say when a worker can't be talked to.
 pub(crate) fn remote_failure(error: &RemoteError) -> Failure {
     let next = match error {
-        RemoteError::OtherCluster { .. } => "name another journal with --journal DIR, or wait until that worker is done",
-        RemoteError::Protocol(_) => "use the same windlass as the worker, or stop the worker and `windlass resume` with this one",
-        RemoteError::NoWorker | RemoteError::Io(_) => "`windlass list` shows whether the worker still runs; then retry",
+        RemoteError::OtherCluster { .. } => "wait until that worker is done, or use another journal with --journal DIR",
+        RemoteError::Protocol(_) => {
+            "use the worker's version of windlass, or stop the worker and `windlass resume` with this one"
+        }
+        RemoteError::NoWorker | RemoteError::Io(_) => "check with `windlass list` that the worker is still running, then retry",
     };
     Failure::new(Kind::Busy, error.to_string(), next)
 }
 
 fn no_answer() -> Failure {
-    Failure::new(Kind::Busy, "the journal's worker came and went", "retry")
+    Failure::new(Kind::Busy, "the worker on this journal has just stopped", "retry")
 }

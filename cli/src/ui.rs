@@ -7,6 +7,8 @@ use console::{Style, Term};
 use serde::Serialize;
 
 use crate::failure::{Failure, Kind};
+use crate::render::wrap::wrap;
+use crate::terminal;
 
 /// How data is printed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
@@ -20,10 +22,22 @@ pub(crate) enum Format {
     Yaml,
 }
 
+/// How much is said besides data and errors.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub(crate) enum Detail {
+    /// `--quiet`: results, questions and errors.
+    Quiet,
+    #[default]
+    Normal,
+    /// `--verbose`: with the evidence behind it.
+    Verbose,
+}
+
 /// The two streams, and what may be done with them.
 #[derive(Clone, Debug)]
 pub(crate) struct Ui {
     pub(crate) format: Format,
+    detail: Detail,
     /// Whether stderr is a terminal that may be drawn on.
     pub(crate) draws: bool,
     /// Whether a person can be asked.
@@ -41,13 +55,24 @@ struct Stream {
 
 impl Ui {
     /// Looks at the streams and the environment.
-    pub(crate) fn new(format: Format) -> Self {
-        let colour = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    pub(crate) fn new(format: Format, detail: Detail, colour: bool) -> Self {
+        let colour = colour && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
         let dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
         let of = |term: Term| Stream { coloured: colour && !dumb && term.is_term(), term };
         let (out, err) = (of(Term::stdout()), of(Term::stderr()));
         let attended = err.term.is_term();
-        Self { format, draws: attended && !dumb, asks: attended && std::io::stdin().is_terminal(), out, err }
+        let draws = attended && !dumb && detail > Detail::Quiet;
+        Self { format, detail, draws, asks: attended && std::io::stdin().is_terminal(), out, err }
+    }
+
+    /// Whether details were asked for (`--verbose`).
+    pub(crate) fn verbose(&self) -> bool {
+        self.detail == Detail::Verbose
+    }
+
+    /// Whether only results and errors are wanted (`--quiet`).
+    pub(crate) fn quiet(&self) -> bool {
+        self.detail == Detail::Quiet
     }
 
     /// Writes data to stdout. A reader that has gone (`| head`) ends the program quietly.
@@ -59,7 +84,7 @@ impl Ui {
             Err(e) => Err(Failure::new(
                 Kind::Failed,
                 format!("writing to stdout: {e}"),
-                "make room or choose another place, then retry",
+                "free up disk space or write elsewhere, then retry",
             )),
         }
     }
@@ -80,15 +105,40 @@ impl Ui {
         self.data(&serde_saphyr::to_string(value).map_err(|e| unprintable(&e))?)
     }
 
-    /// Writes one line to stderr.
+    /// Writes a line to stderr; with `--quiet`, nothing.
     pub(crate) fn talk(&self, line: &str) {
-        // With stderr gone there is nobody left to tell.
-        let _ = self.err.term.write_line(line);
+        if !self.quiet() {
+            self.insist(line);
+        }
+    }
+
+    /// Writes a line to stderr, with `--quiet` too: a result, a question and what it is about, an error.
+    pub(crate) fn insist(&self, line: &str) {
+        terminal::say(line, &mut &self.err.term);
+    }
+
+    /// Writes sentences to stderr as [`insist`](Self::insist) does, broken between words where a terminal would break them anywhere.
+    pub(crate) fn prose(&self, text: &str) {
+        let width = self.err.term.is_term().then(|| usize::from(self.err.term.size().1));
+        wrap(text, width.unwrap_or(usize::MAX), 2).iter().for_each(|line| self.insist(line));
+    }
+
+    /// Writes what an answer is typed behind.
+    pub(crate) fn prompt(&self, text: &str) {
+        // Without a terminal nobody is asked.
+        let _ = self.err.term.write_str(text).and_then(|()| self.err.term.flush());
+    }
+
+    /// Rings the terminal's bell, if there is a terminal.
+    pub(crate) fn ring(&self) {
+        if self.err.term.is_term() {
+            let _ = self.err.term.write_str("\x07");
+        }
     }
 
     /// Asks the person at the terminal; only a clear yes is one. Reads beside the event loop, so that Ctrl-C works.
     pub(crate) async fn agrees(&self, question: &str) -> bool {
-        self.talk(question);
+        self.insist(question);
         let read = tokio::task::spawn_blocking(|| {
             let mut line = String::new();
             let read = std::io::stdin().read_line(&mut line);
@@ -100,8 +150,10 @@ impl Ui {
     /// Prints an error and the way out of it.
     pub(crate) fn fail(&self, failure: &Failure) {
         let red = self.on_err(Style::new().red().bold());
-        self.talk(&format!("{} {}", red.apply_to("error:"), failure.message));
-        self.talk(&format!("next: {}", failure.next));
+        let width = self.err.term.is_term().then(|| usize::from(self.err.term.size().1));
+        let message = wrap(&format!("error: {}", failure.message), width.unwrap_or(usize::MAX), 7).join("\n");
+        self.insist(&message.replacen("error:", &red.apply_to("error:").to_string(), 1));
+        self.insist(&format!("next: {}", failure.next));
     }
 
     /// A style that holds on stdout only if that shows colours.

@@ -1,9 +1,15 @@
 //! Times and durations in words.
 
+use std::borrow::Cow;
+use std::sync::LazyLock;
 use std::time::Duration;
 
-use chrono::{DateTime, Local};
-use windlass_engine::Timestamp;
+use chrono::{DateTime, Local, NaiveDateTime};
+use regex::{Captures, Regex};
+use windlass_engine::{Effect, Timestamp};
+
+/// Reads a duration: `90m`, `4 hours`, `1d12h`.
+pub(crate) use windlass_activities::parse::duration as parse_duration;
 
 /// Text that grows line by line.
 pub(crate) trait Lines {
@@ -33,27 +39,6 @@ pub(crate) fn duration(length: Duration) -> String {
     }
 }
 
-/// Reads `45s`, `90m`, `2h`, `1d12h`: whole numbers, each with its unit.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("{text:?} is no duration; write it as in 90m, 2h or 1d12h");
-    let mut rest = text.trim();
-    let mut seconds: u64 = 0;
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
-        let number: u64 = rest[..digits].parse().map_err(|_| wrong())?;
-        let unit = match rest[digits..].chars().next() {
-            Some('s') => 1,
-            Some('m') => 60,
-            Some('h') => 3600,
-            Some('d') => 86_400,
-            Some(_) | None => return Err(wrong()),
-        };
-        seconds = number.checked_mul(unit).and_then(|part| seconds.checked_add(part)).ok_or_else(wrong)?;
-        rest = &rest[digits + 1..];
-    }
-    if seconds == 0 { Err(wrong()) } else { Ok(Duration::from_secs(seconds)) }
-}
-
 /// Time since a run began, in a column: `0:42`, `1:02:03`.
 pub(crate) fn elapsed(length: Duration) -> String {
     let seconds = length.as_secs();
@@ -70,24 +55,57 @@ pub(crate) fn day(at: Timestamp) -> String {
     local(at).format("%Y-%m-%d").to_string()
 }
 
-/// The local time of day.
+/// The local time of day, where the zone is named beside it: see [`zone`].
 pub(crate) fn clock(at: Timestamp) -> String {
     local(at).format("%H:%M:%S").to_string()
 }
 
-/// The local day and time.
-pub(crate) fn moment(at: Timestamp) -> String {
-    local(at).format("%Y-%m-%d %H:%M:%S").to_string()
+/// What the local zone is called at a time: `CET`.
+pub(crate) fn zone(at: Timestamp) -> String {
+    crate::zone::abbreviation(&local(at))
 }
 
-/// A time as the reader of another time needs it: without the day if it is the same.
+/// The local day and time, where the zone is named beside it.
+pub(crate) fn minute(at: Timestamp) -> String {
+    local(at).format("%Y-%m-%d %H:%M").to_string()
+}
+
+/// The local day and time with the zone: `2026-12-22 23:06 CET`.
+pub(crate) fn moment(at: Timestamp) -> String {
+    format!("{} {}", minute(at), zone(at))
+}
+
+/// A time beside another one that stands in full: only the time of day if both are on one day.
 pub(crate) fn moment_near(at: Timestamp, near: Timestamp) -> String {
     if day(at) == day(near) { clock(at) } else { moment(at) }
 }
 
-/// What a temporary change changed: ` (was false)`; nothing if there was nothing before it.
+/// A recorded text with its times in the local zone. They are recorded in UTC: `2026-12-22 22:06:05Z`,
+/// `2026-12-22 22:06 UTC`, or in RFC 3339.
+pub(crate) fn local_times(text: &str) -> Cow<'_, str> {
+    static UTC: LazyLock<Option<Regex>> =
+        LazyLock::new(|| Regex::new(r"\b(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::\d\d(?:\.\d+)?)?(?:Z| UTC)\b").ok());
+    let Some(utc) = UTC.as_ref() else { return Cow::Borrowed(text) };
+    utc.replace_all(text, |found: &Captures| {
+        let at = NaiveDateTime::parse_from_str(&format!("{} {}", &found[1], &found[2]), "%Y-%m-%d %H:%M");
+        at.map_or_else(|_| found[0].to_owned(), |at| moment(at.and_utc().into()))
+    })
+}
+
+/// What was there before a temporary change: ` (was 3)`; nothing where that goes without saying.
 pub(crate) fn was(prior: &windlass_engine::Json) -> String {
-    if prior.as_str() == "null" { String::new() } else { format!(" (was {prior})") }
+    if ["null", "false"].contains(&prior.as_str()) { String::new() } else { format!(" (was {prior})") }
+}
+
+/// What an unknown end of a step means for its repetition.
+pub(crate) const fn effect(effect: Effect) -> &'static str {
+    match effect {
+        Effect::Observe => "read-only",
+        Effect::Declare => "idempotent",
+        Effect::Guarded => "conditional",
+        Effect::Once => "at most once",
+        Effect::Irreversible => "irreversible",
+    }
 }
 
 /// A time for programs: RFC 3339, UTC.
@@ -126,18 +144,16 @@ mod tests {
     }
 
     #[test]
-    fn a_duration_is_read_in_units() {
-        let check =
-            |text: &str, expect: Option<u64>| assert_eq!(parse_duration(text).ok().map(|d| d.as_secs()), expect, "{text}");
-        check("45s", Some(45));
-        check("90m", Some(5400));
-        check("1d12h", Some(129_600));
-        check("2", None);
-        check("0m", None);
-        check("", None);
-        check("2 h", None);
-        check("-2h", None);
-        check("99999999999999999999d", None);
+    fn recorded_times_are_told_in_the_zone_of_all_others() {
+        let at = Timestamp::from(NaiveDateTime::default().and_utc());
+        let check = |text: &str, expect: &str| assert_eq!(local_times(text), expect);
+        check("away since 1970-01-01 00:00:59Z, with 2 nodes", &format!("away since {}, with 2 nodes", moment(at)));
+        check("(1970-01-01 00:00Z)", &format!("({})", moment(at)));
+        check("ends at 1970-01-01 00:00 UTC", &format!("ends at {}", moment(at)));
+        check("at 1970-01-01T00:00:00.123Z.", &format!("at {}.", moment(at)));
+        check("1970-13-01 00:00Z", "1970-13-01 00:00Z");
+        check("2026-12-22 is a day", "2026-12-22 is a day");
+        check("release 4.18.5, 22:06Z", "release 4.18.5, 22:06Z");
     }
 
     #[test]

@@ -224,14 +224,14 @@ fn a_run_whose_import_was_cut_off_is_not_driven_before_it_is_whole() {
         .expect("it can be written");
     for args in [vec!["resume".to_owned()], vec!["resume".to_owned(), run.to_string()]] {
         let said = other.windlass(&args.iter().map(String::as_str).collect::<Vec<_>>());
-        let expect = format!("error: the import of run {run} was cut off, so only its beginning may be in the journal\n");
+        let expect = format!("error: the import of run {run:#} was interrupted, so its history may be incomplete\n");
         assert_eq!((said.code, said.err), (3, format!("{expect}next: windlass import {from}\n")));
     }
     let another = Exported::crafted(5);
     assert_eq!(another.tell(&other, "import", &["--signer", &another.key]).code, 3, "one at a time");
     let said = exported.tell(&other, "import", &["--signer", &exported.key]);
     assert_eq!((said.code, mark.exists()), (0, false), "{}", said.whole());
-    assert_eq!(other.windlass(&["resume"]).err, "there is no open run; `windlass list` shows the runs\n");
+    assert_eq!(other.windlass(&["resume"]).err, "no run is open; `windlass list` shows all runs\n");
 }
 
 #[test]
@@ -273,11 +273,7 @@ fn a_damaged_journal_is_exported_as_far_as_it_is_good() {
     assert_eq!(said.code, 6, "{}", said.whole());
     let said = place.windlass(&["verify", &file.display().to_string()]);
     assert!(said.code == 0 && said.out.starts_with("16 events of run "), "{}", said.whole());
-    assert!(
-        said.out.contains("it ends where its journal could not be read any more: the log is damaged at record 17"),
-        "{}",
-        said.out
-    );
+    assert!(said.out.contains("incomplete, its journal was damaged: the journal is damaged at record 17"), "{}", said.out);
     assert_eq!(place.windlass(&["import", &file.display().to_string()]).code, 2);
 }
 

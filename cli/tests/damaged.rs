@@ -75,12 +75,12 @@ fn a_repair_shows_the_loss_asks_and_says_what_it_did() {
     let kept = std::fs::read(place.journal().join("log.damaged-1/00000001.seg")).expect("the damaged segment was kept");
     assert!(kept == before, "what is moved aside is as it was");
     let Said { out, code, .. } = place.windlass(&["verify"]);
-    assert_eq!((code, out.lines().next()), (0, Some("34 records of 6 runs in 1 segment, all good")));
+    assert_eq!((code, out.lines().next()), (0, Some("34 records of 6 runs in 1 segment, all valid")));
     let explained = place.windlass(&["explain", &short(6)]).out;
-    let on = format!("windlass unpause {}", id(6));
+    let on = format!("windlass unpause {:#}", id(6));
     assert!(explained.contains("windlass repair") && explained.contains(&on), "{explained}");
     let resumed = place.windlass(&["resume", &short(6)]);
-    assert!(resumed.code == 3 && resumed.err.contains("is paused by windlass repair"), "{}", resumed.whole());
+    assert!(resumed.code == 3 && resumed.err.contains("was paused by windlass repair"), "{}", resumed.whole());
     // The records that can be read account for all that is lost, so no other open run is held up.
     assert!(!place.windlass(&["explain", &short(2)]).out.contains("windlass repair"));
     assert_eq!(place.windlass(&["status", &short(7)]).code, 4, "run 7 is lost whole");

@@ -23,7 +23,7 @@ fn hazards_of_ovn_central_stop_a_rehearsal() {
     let place = Place::new();
     let rehearsed = place.windlass(&["rehearse", "ovn-central-replace", "--faults", "F59"]);
     assert_eq!(rehearsed.code, 2, "{}", rehearsed.whole());
-    assert!(rehearsed.err.contains("starts it anew"), "{}", rehearsed.err);
+    assert!(rehearsed.err.contains("which restarts it"), "{}", rehearsed.err);
 }
 
 #[test]

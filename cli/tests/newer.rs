@@ -97,6 +97,8 @@ fn arguments(command: &str) -> (Vec<String>, bool) {
         "plan" => (&["eus-update", "--to", "4.18", "--out", "/nowhere/plan.json"], true),
         "rehearse" => (&["eus-update"], true),
         "rbac" => (&["eus-update"], false),
+        "config" | "version" | "help" | "man" => (&["--help"], false),
+        "completion" => (&["bash"], false),
         // It serves until it is told to stop, and has no journal.
         "sim" => (&["--help"], false),
         _ => (&[&run], false),
@@ -107,7 +109,7 @@ fn arguments(command: &str) -> (Vec<String>, bool) {
 /// The commands as the help lists them, so that none is forgotten.
 fn commands(place: &Place) -> Vec<String> {
     let help = place.windlass(&["--help"]).out;
-    let list = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+    let list = help.lines().skip_while(|line| !line.starts_with("Usage:")).skip(1).take_while(|line| *line != "Global options:");
     list.filter(|line| line.starts_with("  ") && !line.starts_with("   "))
         .filter_map(|line| line.split_whitespace().next().map(str::to_owned))
         .collect()

@@ -68,7 +68,7 @@ fn overrides_are_recorded_with_a_name_and_a_reason() {
 fn without_moments(text: &str) -> String {
     let today = Timestamp::from(chrono_now()).to_string();
     let line = |line: &str| match line.find(&today[..10]) {
-        Some(at) => format!("{}NOW{}\n", &line[..at], line[at..].chars().skip(19).collect::<String>()),
+        Some(at) => format!("{}NOW{}\n", &line[..at], line[at..].chars().skip(20).collect::<String>()),
         None => format!("{line}\n"),
     };
     text.lines().map(line).collect()

@@ -59,11 +59,11 @@ fn a_person_accepts_a_check_that_blocks_by_name_and_with_a_reason() {
         assert_eq!(said.code, code, "{}", said.whole());
         assert!(said.err.contains(expect), "{}", said.err);
     };
-    refused(&[], 1, "certificates: signer kube-apiserver-to-kubelet-signer ends in");
+    refused(&[], 1, "certificates: signer kube-apiserver-to-kubelet-signer expires in");
     refused(&["--accept-check", "certificats", "--reason", "x"], 2, "there is no check certificats; did you mean certificates?");
     refused(&["--accept-check", "etcd", "--reason", "x"], 2, "the check etcd can't be accepted");
     refused(&["--accept-check", "P13"], 2, "signer.yaml --accept-check P13");
-    refused(&["--accept-check", "P13"], 2, "--reason 'why it does no harm here'");
+    refused(&["--accept-check", "P13"], 2, "--reason 'why it is safe here'");
     let said = rehearse(&["--accept-check", "P13", "--reason", "it is renewed tomorrow"]);
     assert_eq!(said.code, 0, "{}", said.whole());
     let history = place.windlass(&["history"]);
@@ -72,4 +72,35 @@ fn a_person_accepts_a_check_that_blocks_by_name_and_with_a_reason() {
         "{}",
         history.out
     );
+}
+
+/// Catches: six workers are rehearsed where ten were asked for.
+#[test]
+fn nodes_and_pools_that_contradict_each_other_are_refused() {
+    let place = Place::new();
+    let said = place.windlass(&["rehearse", "eus-update", "--nodes", "3+6", "--pools", "worker=10"]);
+    assert_eq!(said.code, 2, "{}", said.whole());
+    assert!(said.err.contains("--nodes 3+6 and --pools worker=10 contradict each other"), "{}", said.err);
+}
+
+/// Catches: a rehearsal that takes the square of its nodes. Four times the workers may take seven times the time, not sixteen.
+#[test]
+fn the_time_grows_with_the_nodes() {
+    let seconds = |workers: usize| -> f64 {
+        let place = Place::new();
+        let nodes = format!("3+{workers}");
+        let rehearsal = place.command(&["rehearse", "eus-update", "--nodes", &nodes]);
+        let mut shell = std::process::Command::new("bash");
+        // Time of the processor, which other tests don't change.
+        shell
+            .args(["-c", "TIMEFORMAT=%U; time \"$@\" >&2 2>/dev/null", "time"])
+            .arg(rehearsal.get_program())
+            .args(rehearsal.get_args());
+        shell.env_clear().envs(rehearsal.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        let output = shell.output().expect("bash runs");
+        let text = String::from_utf8_lossy(&output.stderr).into_owned();
+        text.lines().last().and_then(|line| line.trim().parse().ok()).unwrap_or_else(|| panic!("no time in {text}"))
+    };
+    let (few, many) = (seconds(30), seconds(120));
+    assert!(many < 7.0 * few, "30 workers took {few} s, 120 took {many} s");
 }

@@ -2,7 +2,7 @@
 
 mod support;
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write as _};
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 use std::time::Duration;
@@ -78,12 +78,54 @@ fn a_paused_pool_stops_a_start() {
     let faults = place.path("paused.yaml");
     std::fs::write(&faults, "world: [{kind: pool-paused, pool: worker}]\n").expect("it can be written");
     let sim = Served::start(&place, &["--faults", &faults.display().to_string()]);
-    let text = refused(&place, &sim, &["start", "eus-update", "--to", "4.18"], 1);
+    let text = blocked(&place, &sim, &["start", "eus-update", "--to", "4.18"]);
     assert!(text.contains("worker") && text.contains("paused"), "{text}");
 }
 
+/// Runs a command that a check of the cluster must stop; what blocks is named once, above the error.
+fn blocked(place: &Place, sim: &Served, args: &[&str]) -> String {
+    let error = refused(place, sim, args, 1);
+    assert!(error.contains("can't start on this cluster: 1 blocker, printed above"), "{error}");
+    let said = place.windlass(&[&["--kubeconfig", &sim.kubeconfig()], args].concat()).whole();
+    let blocks: Vec<&str> = said.lines().filter(|line| line.starts_with("blocks: ")).collect();
+    assert_eq!(blocks.len(), 1, "{said}");
+    blocks[0].to_owned()
+}
+
+/// Catches: what blocks fills two screens, once on stdout and once on stderr.
 #[test]
-fn a_preflight_shows_every_check_and_every_drain_and_changes_nothing() {
+fn a_plan_names_what_blocks_once() {
+    let place = Place::new();
+    let sim = Served::start(&place, &["--faults", "F2"]);
+    let text = blocked(&place, &sim, &["plan", "eus-update", "--to", "4.18"]);
+    assert!(text.starts_with("blocks: budgets: "), "{text}");
+}
+
+/// Catches: another update service than the one that was named is asked, and an address that is none is found out after the start.
+#[test]
+fn a_plan_asks_the_update_service_that_it_was_told() {
+    let place = Place::new();
+    let sim = Served::start(&place, &[]);
+    let plan = |url: &str| refused(&place, &sim, &["plan", "eus-update", "--to", "4.18", "--upstream", url], 2);
+    let text = plan("foo");
+    assert!(text.contains("is not the address of an update service") && text.contains("--upstream https://"), "{text}");
+    let service = std::net::TcpListener::bind("127.0.0.1:0").expect("there is a free port");
+    let address = service.local_addr().expect("it has one");
+    let asked = std::thread::spawn(move || {
+        let (mut stream, _) = service.accept().expect("it is asked");
+        let mut request = String::new();
+        BufReader::new(&stream).read_line(&mut request).expect("it is text");
+        stream.write_all(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n").expect("it is read");
+        request
+    });
+    let text = plan(&format!("http://{address}/graph"));
+    assert!(text.contains(&format!("next: check --upstream http://{address}/graph")), "{text}");
+    let request = asked.join().expect("it was asked");
+    assert!(request.starts_with("GET /graph?") && request.contains("channel=eus-4.18"), "{request}");
+}
+
+#[test]
+fn a_preflight_counts_what_passes_shows_it_on_request_and_changes_nothing() {
     let place = Place::new();
     let sim = Served::start(&place, &[]);
     let kubeconfig = sim.kubeconfig();
@@ -92,8 +134,9 @@ fn a_preflight_shows_every_check_and_every_drain_and_changes_nothing() {
     };
     let said = look(&[]);
     assert_eq!((said.code, said.err.as_str()), (0, ""), "{}", said.whole());
-    let steady = |line: &str| if line.ends_with(" s apart") { "               - SKEW\n".to_owned() } else { format!("{line}\n") };
-    insta::assert_snapshot!("preflight", said.out.lines().map(steady).collect::<String>());
+    insta::assert_snapshot!("preflight", said.out);
+    let steady = |line: &str| if line.ends_with(" s apart)") { "pass   P03 SKEW\n".to_owned() } else { format!("{line}\n") };
+    insta::assert_snapshot!("preflight_verbose", look(&["-v"]).out.lines().map(steady).collect::<String>());
     let report: serde_json::Value = serde_json::from_str(&look(&["-o", "json"]).out).expect("stdout is one JSON value");
     let numbers: Vec<&str> =
         report["checks"].as_array().into_iter().flatten().filter_map(|check| check["number"].as_str()).collect();
@@ -108,9 +151,10 @@ fn a_preflight_that_blocks_names_the_checks() {
     let sim = Served::start(&place, &["--faults", "F2"]);
     let said = place.windlass(&["--kubeconfig", &sim.kubeconfig(), "preflight", "eus-update", "--to", "4.18"]);
     assert_eq!(said.code, 1, "{}", said.whole());
-    assert!(said.err.contains("error: the cluster is not fit for it: budgets"), "{}", said.err);
+    assert!(said.err.contains("error: 1 check failed: budgets"), "{}", said.err);
+    assert!(said.out.starts_with("BLOCK  P09  budgets\n"), "what blocks comes first: {}", said.out);
     let drains = said.out.split("drains: ").nth(1).unwrap_or_default();
-    assert!(drains.contains("! ") && drains.contains("is under several budgets: no eviction passes"), "{}", said.out);
+    assert!(drains.contains("! ") && drains.contains("is covered by several PDBs: every eviction fails"), "{}", said.out);
     assert_eq!(sim.writes(), 0);
 }
 
@@ -127,10 +171,13 @@ fn windows_and_waves_that_can_not_be_are_refused() {
         start(&["--canary", "canary=0%"], 2),
     ];
     insta::assert_snapshot!("terms_refused", text.concat());
-    let too_long = start(&["--window", night], 1);
-    assert!(too_long.contains("no window is long enough: 14h47m are needed") && too_long.contains("--expect-hop"), "{too_long}");
+    let too_long = blocked(&place, &sim, &["start", "eus-update", "--to", "4.18", "--window", night]);
+    assert!(
+        too_long.contains("takes up to 14 h 47 min, but the longest window is 9 h") && too_long.contains("--expect-hop"),
+        "{too_long}"
+    );
     let over = start(&["--window", "2020-01-04 22:00..2020-01-05 06:00 Europe/Berlin"], 2);
-    assert!(over.contains("they all lie in the past"), "{over}");
+    assert!(over.contains("all windows are in the past"), "{over}");
     let crowded = start(&["--canary", "canary=100%,second=10%"], 2);
     assert!(crowded.contains("canary") || crowded.contains("wave"), "{crowded}");
     assert!(!place.journal().join("log").exists(), "no run may be created");
@@ -146,7 +193,7 @@ fn a_plan_file_is_carried_out_only_as_it_was_signed() {
         let words = ["--kubeconfig", &kubeconfig, "plan", "eus-update", "--to", "4.18", "--valid", valid, "--out", &file(name)];
         let said = place.windlass(&words);
         assert_eq!(said.code, 0, "{}", said.whole());
-        said.out.split(", plan ").nth(1).and_then(|rest| rest.lines().next()).unwrap_or_default().to_owned()
+        said.out.split("plan digest ").nth(1).and_then(|rest| rest.split_whitespace().next()).unwrap_or_default().to_owned()
     };
     let digest = plan("good.json", "7d");
     plan("old.json", "1s");
@@ -160,13 +207,20 @@ fn a_plan_file_is_carried_out_only_as_it_was_signed() {
     let start =
         |name: &str, args: &[&str]| refused(&place, &sim, &[&["start", "--yes", "--plan", &file(name)], args].concat(), 2);
     let check = |said: &str, expect: &str| assert!(said.contains(expect), "{expect:?} in {said}");
-    check(&start("old.json", &[]), "has expired at");
+    check(&start("old.json", &[]), "expired at");
     check(&start("changed.json", &[]), "was changed after it was signed");
     check(&start("unsigned.json", &[]), "is not signed");
-    check(&start("odd.json", &[]), "is no plan");
+    check(&start("odd.json", &[]), "is not a plan");
     check(&start("good.json", &["--digest", "0123456789abcdef"]), &format!("the plan for this cluster is now {digest}"));
     std::fs::remove_file(place.journal().join("signing.key")).expect("the key is beside the journal");
-    check(&start("good.json", &[]), "with a key that is not yours");
+    let stranger = start("good.json", &[]);
+    check(&stranger, "with a key that you do not trust yet");
+    check(&stranger, "then add --signer KEY");
+    let key = serde_json::from_str::<serde_json::Value>(&good).expect("a plan is JSON")["signature"]["key"].clone();
+    assert!(
+        !stranger.contains(key.as_str().expect("a key is text")),
+        "a key that is printed is copied, not compared: {stranger}"
+    );
 }
 
 /// Catches: `windlass start … 2>&1 | tee log` begins without a question.
@@ -269,29 +323,61 @@ fn has_runs(place: &Place, count: usize) -> bool {
 }
 
 #[test]
-fn a_second_start_hands_its_run_over_and_a_signal_leaves_the_first_resumable() {
+fn one_worker_drives_a_journal_and_a_signal_leaves_its_run_resumable() {
     let place = Place::new();
     let sim = Served::start(&place, &["--seed", "1"]);
     let kubeconfig = sim.kubeconfig();
-    let start = ["--kubeconfig", &kubeconfig, "start", "eus-update", "--to", "4.18", "--yes"];
-    // Its cluster has the same id, and is left alone by the second start's plan: an update under way would block that.
     let first = Running::start(&place, "first", &["rehearse", "eus-update", "--speed", "20"]);
     assert!(has_runs(&place, 1), "{}", place.windlass(&["list"]).whole());
     let owner = format!("pid {}", first.child.id());
     let resume = place.windlass(&["--kubeconfig", &kubeconfig, "resume"]);
     assert_eq!(resume.code, 5, "{}", resume.whole());
     assert!(resume.err.contains(&owner), "{}", resume.err);
-    let second = Running::start(&place, "second", &start);
-    assert!(has_runs(&place, 2), "{}", place.windlass(&["list"]).whole());
-    // The first worker drives it, on its own cluster, where an update is under way.
-    let (code, said) = second.wait();
-    assert!(code == Some(1) && said.contains(&format!("holds the journal: {owner}")), "{code:?}: {said}");
-    assert!(said.lines().last().is_some_and(|line| line.starts_with("next: windlass history ")), "{said}");
     let (code, said) = first.terminate();
     let last = said.lines().last().unwrap_or_default();
     assert!(code == Some(3) && last.starts_with("next: windlass resume "), "{code:?}: {said}");
-    assert!(place.windlass(&["list"]).out.contains("nobody"));
+    assert!(place.windlass(&["list"]).out.contains("interrupted"));
     assert_eq!(place.windlass(&["verify"]).code, 0);
+}
+
+/// Catches: after an interruption the same `start` again finds the pools that its own run has paused, and advises to unpause them.
+#[test]
+fn an_open_run_comes_before_every_check() {
+    let place = Place::new();
+    let sim = Served::start(&place, &[]);
+    let kubeconfig = sim.kubeconfig();
+    let update = |command: &str, more: &[&str]| {
+        place.windlass(&[&["--kubeconfig", &kubeconfig, command, "eus-update", "--to", "4.18"], more].concat())
+    };
+    let start = ["--kubeconfig", &kubeconfig, "start", "eus-update", "--to", "4.18", "--yes"];
+    let first = Running::start(&place, "first", &start);
+    let is_paused =
+        || std::fs::read_to_string(sim.dir.join("audit.jsonl")).is_ok_and(|writes| writes.contains("machineconfigpools/worker"));
+    let paused = (0..300).any(|_| {
+        std::thread::sleep(Duration::from_millis(100));
+        is_paused()
+    });
+    assert!(paused, "{:?}", first.wait());
+    let runs: serde_json::Value = serde_json::from_str(&place.windlass(&["list", "-o", "json"]).out).expect("it is JSON");
+    let id = runs[0]["run"].as_str().expect("there is a run").replace('-', "")[24..].to_owned();
+    let last = |text: &str| text.lines().last().unwrap_or_default().to_owned();
+
+    let said = update("start", &[]);
+    assert_eq!((said.code, last(&said.err)), (5, format!("next: windlass status {id} --watch")), "{}", said.whole());
+    assert!(said.err.contains(&format!("run {id} (eus-update to 4.18) is running on this cluster: pid {}", first.child.id())));
+    first.terminate();
+    let said = update("start", &["--yes"]);
+    assert_eq!((said.code, last(&said.err)), (3, format!("next: windlass resume {id}")), "{}", said.whole());
+    assert!(said.err.starts_with(&format!("error: run {id} (eus-update to 4.18) is open on this cluster")), "{}", said.err);
+    for command in ["plan", "preflight"] {
+        let said = update(command, &[]);
+        assert!(said.err.starts_with(&format!("run {id} (eus-update to 4.18) is open on this cluster")), "{}", said.whole());
+        assert!(said.err.contains(&format!("next: windlass resume {id}\n")), "{}", said.err);
+        assert!(!said.whole().contains("unpause them"), "{command} must not undo what the run did: {}", said.whole());
+    }
+    drop(sim);
+    let said = update("plan", &[]);
+    assert!(said.code == 1 && said.err.contains(&format!("to continue it: windlass resume {id}")), "{}", said.whole());
 }
 
 #[test]

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{ActivityName, CommandId, RunId};
+use crate::json::Json;
 use crate::time::{Clock, Timestamp};
 
 /// What may be done with an attempt that began and whose end is unknown (DESIGN: "never twice, never silently").
@@ -160,7 +161,7 @@ pub trait Activity: Serialize + DeserializeOwned + Clone + Send + Sync + 'static
     /// Finds out whether an attempt in doubt took effect; required in substance for `Once` and `Irreversible`.
     fn probe(&self, cx: ActivityContext<Self::World>) -> impl Future<Output = Result<Probe<Self::Output>, ActivityError>> + Send {
         let _ = cx;
-        async { Ok(Probe::CannotTell("this activity has no probe".to_owned())) }
+        async { Ok(Probe::CannotTell("this activity can't check its outcome".to_owned())) }
     }
 
     /// The result if a person says that it is done, or that it may be left out; `None` where only the world can tell.
@@ -175,6 +176,7 @@ pub struct ActivityContext<W> {
     attempt: Attempt,
     clock: Arc<dyn Clock>,
     progress: Arc<dyn Fn(String) + Send + Sync>,
+    details: Option<Arc<dyn Fn(String, Json) + Send + Sync>>,
 }
 
 /// Which attempt this is.
@@ -191,7 +193,14 @@ pub struct Attempt {
 impl<W> ActivityContext<W> {
     /// Puts a context together; the worker does this for each attempt, tests of an activity do it by hand.
     pub fn new(world: Arc<W>, attempt: Attempt, clock: Arc<dyn Clock>, progress: Arc<dyn Fn(String) + Send + Sync>) -> Self {
-        Self { world, attempt, clock, progress }
+        Self { world, attempt, clock, progress, details: None }
+    }
+
+    /// Where progress with details goes; without it only the text is reported.
+    #[must_use]
+    pub fn with_details(mut self, details: Arc<dyn Fn(String, Json) + Send + Sync>) -> Self {
+        self.details = Some(details);
+        self
     }
 
     /// What the activity works on.
@@ -219,10 +228,24 @@ impl<W> ActivityContext<W> {
     pub fn progress(&self, text: impl Into<String>) {
         (self.progress)(text.into());
     }
+
+    /// As [`progress`](Self::progress), with the same in a form that programs can read.
+    pub fn progress_with(&self, text: impl Into<String>, details: &impl Serialize) {
+        match (&self.details, Json::of(details)) {
+            (Some(report), Ok(details)) => report(text.into(), details),
+            (None, _) | (_, Err(_)) => self.progress(text),
+        }
+    }
 }
 
 impl<W> Clone for ActivityContext<W> {
     fn clone(&self) -> Self {
-        Self { world: self.world.clone(), attempt: self.attempt, clock: self.clock.clone(), progress: self.progress.clone() }
+        Self {
+            world: self.world.clone(),
+            attempt: self.attempt,
+            clock: self.clock.clone(),
+            progress: self.progress.clone(),
+            details: self.details.clone(),
+        }
     }
 }

@@ -11,13 +11,13 @@ const LAYOUT: Configuration<LittleEndian, Fixint, Limit<DECODE_LIMIT>> = legacy(
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CodecError {
     /// They did not decode.
-    #[error("bytes that are not its layout")]
+    #[error("its fields can't be decoded")]
     Decode(#[source] bincode::error::DecodeError),
     /// They did not fit.
-    #[error("a layout that does not fit its place")]
+    #[error("its fields can't be encoded")]
     Encode(#[source] bincode::error::EncodeError),
     /// bincode alone would pass over what is left.
-    #[error("{got} bytes where its layout has {want}")]
+    #[error("it has {got} bytes instead of {want}")]
     Length {
         /// The layout's length.
         want: usize,

@@ -110,7 +110,7 @@ pub enum Unforeseeable<E> {
     #[error("{0}")]
     Broken(Mismatch),
     /// The workflow waits for something that only the outside can tell.
-    #[error("the workflow would wait for {0}, which nobody can foresee")]
+    #[error("the workflow would wait for {0}, which can't be predicted")]
     Signal(String),
     /// The workflow does not come to an end.
     #[error("the workflow would take more than {0} steps")]

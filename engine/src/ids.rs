@@ -41,7 +41,7 @@ impl RunId {
 impl fmt::Display for RunId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !f.alternate() {
-            return self.0.hyphenated().fmt(f);
+            return fmt::Display::fmt(&self.0.hyphenated(), f);
         }
         // The beginning of an id is its time: runs of one day share it.
         let whole = self.0.simple().to_string();
@@ -54,7 +54,7 @@ const SHORT_ID: usize = 8;
 
 impl fmt::Debug for RunId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.hyphenated().fmt(f)
+        fmt::Display::fmt(&self.0.hyphenated(), f)
     }
 }
 

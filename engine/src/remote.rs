@@ -77,19 +77,19 @@ pub enum Heard {
 #[derive(Debug, thiserror::Error)]
 pub enum RemoteError {
     /// Nobody listens.
-    #[error("no worker listens at the journal")]
+    #[error("no worker is running on this journal")]
     NoWorker,
     /// The worker works on another cluster.
-    #[error("the worker that holds this journal drives runs of cluster {worker}")]
+    #[error("the worker on this journal drives cluster {worker}")]
     OtherCluster {
         /// The cluster that the worker drives.
         worker: String,
     },
     /// The other side speaks another language.
-    #[error("the worker does not understand this windlass: {0}")]
+    #[error("the worker runs an incompatible windlass: {0}")]
     Protocol(String),
     /// The connection broke.
-    #[error("talking to the worker: {0}")]
+    #[error("can't talk to the worker: {0}")]
     Io(#[from] io::Error),
 }
 

@@ -64,7 +64,7 @@ pub(crate) type ProbeFuture = Pin<Box<dyn Future<Output = Result<Probe<Json>, Ac
 pub(crate) struct AttemptSetting {
     pub(crate) attempt: crate::activity::Attempt,
     pub(crate) clock: Arc<dyn crate::time::Clock>,
-    pub(crate) progress: Arc<dyn Fn(String) + Send + Sync>,
+    pub(crate) progress: Arc<dyn Fn(String, Option<Json>) + Send + Sync>,
 }
 
 type RunFn = Arc<dyn Fn(&Json, AttemptSetting) -> Result<AttemptFuture, serde_json::Error> + Send + Sync>;
@@ -155,7 +155,7 @@ impl Registry {
             command: crate::ids::CommandId(0),
             number: 1,
         };
-        let setting = AttemptSetting { attempt, clock, progress: Arc::new(|_| {}) };
+        let setting = AttemptSetting { attempt, clock, progress: Arc::new(|_, _| {}) };
         let unreadable = |e| ActivityError::permanent("unreadable-input", format!("the input of {activity} can't be read: {e}"));
         (entry.run)(input, setting).map_err(unreadable)?.await
     }
@@ -203,7 +203,9 @@ fn check_output<A: Activity>(output: &Json) -> Result<Json, serde_json::Error> {
 }
 
 fn context<W>(world: &Arc<W>, setting: AttemptSetting) -> ActivityContext<W> {
-    ActivityContext::new(world.clone(), setting.attempt, setting.clock, setting.progress)
+    let (plain, detailed) = (setting.progress.clone(), setting.progress);
+    ActivityContext::new(world.clone(), setting.attempt, setting.clock, Arc::new(move |text| plain(text, None)))
+        .with_details(Arc::new(move |text, details| detailed(text, Some(details))))
 }
 
 fn record_output<O: Serialize>(output: &O) -> WorkflowResult<Json> {

@@ -139,7 +139,7 @@ async fn nothing_happens_that_is_not_on_record() {
 async fn used_up_retries_park_and_a_person_lets_the_run_go_on() {
     let bench = bench();
     let run = bench.start("impatient").await;
-    assert_eq!(bench.state(run), "parked: wait 3600 s: not done after 60 s (3 attempts)");
+    assert_eq!(bench.state(run), "parked: wait 3600 s: timed out after 60 s (3 attempts)");
     insta::assert_snapshot!(bench.history(run), @"
     RunStarted
     ActivityScheduled #0
@@ -211,7 +211,7 @@ async fn a_gate_waits_for_a_person() {
     let gate = || "go".to_owned();
     let refusal =
         bench.try_tell(run, What::Approve { gate: "gone".to_owned(), in_advance: false, seen: None, plan: None }).unwrap_err();
-    assert_eq!(refusal.to_string(), format!("gate gone of run {run} is not open; open: go"));
+    assert_eq!(refusal.to_string(), format!("gate gone is not open in run {run:#}; open: go"));
     bench.tell(run, What::Approve { gate: gate(), in_advance: false, seen: None, plan: None }).await;
     assert_eq!(bench.state(run), r#"completed "tester""#);
     assert_eq!(bench.touched(), ["x"]);
@@ -224,7 +224,7 @@ async fn a_gate_waits_for_a_person() {
 async fn the_irreversible_needs_an_approval() {
     let bench = bench();
     let run = bench.start("unapproved").await;
-    assert!(bench.state(run).contains("irreversible and no approval"), "{}", bench.state(run));
+    assert!(bench.state(run).contains("irreversible and has no recorded approval"), "{}", bench.state(run));
     assert_eq!(bench.touched(), Vec::<String>::new());
 }
 
@@ -265,7 +265,11 @@ async fn new_code_that_asks_for_something_else_parks_the_run_and_the_old_code_go
     let before = bench.history(run);
     let changed = bench.with_workflow("careful", three);
     changed.resume().await;
-    assert!(changed.state(run).contains("the code no longer asks for what event 2 records"), "{}", changed.state(run));
+    assert!(
+        changed.state(run).contains("this build of the workflow no longer matches event 2 of the history"),
+        "{}",
+        changed.state(run)
+    );
     assert!(bench.history(run).starts_with(&before));
     bench.resume().await;
     assert_eq!(bench.state(run), "completed null");

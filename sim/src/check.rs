@@ -93,18 +93,18 @@ impl Baseline {
         let mut found = vec![];
         let pools = paused_pools(sim.store());
         let (now, then): (BTreeSet<&String>, BTreeSet<&String>) = (pools.keys().collect(), self.paused_pools.keys().collect());
-        found.extend(now.difference(&then).map(|pool| Violation(format!("pool {pool} is still there, and was not before"))));
-        found.extend(then.difference(&now).map(|pool| Violation(format!("pool {pool} is gone, and was there before"))));
+        found.extend(now.difference(&then).map(|pool| Violation(format!("pool {pool} was created and not removed"))));
+        found.extend(then.difference(&now).map(|pool| Violation(format!("pool {pool} was removed"))));
         if now == then && pools != self.paused_pools {
-            found.push(Violation(format!("spec.paused of the pools is {pools:?}, and was {:?}", self.paused_pools)));
+            found.push(Violation(format!("spec.paused of the pools is {pools:?}, was {:?}", self.paused_pools)));
         }
         let checks = paused_checks(sim.store());
         if checks != self.paused_checks {
-            found.push(Violation(format!("paused health checks are {checks:?}, and were {:?}", self.paused_checks)));
+            found.push(Violation(format!("paused health checks are {checks:?}, were {:?}", self.paused_checks)));
         }
         let requests = pause_requests(sim.store());
         if requests != self.pause_requests {
-            found.push(Violation(format!("pause requests are {requests:?}, and were {:?}", self.pause_requests)));
+            found.push(Violation(format!("pause requests are {requests:?}, were {:?}", self.pause_requests)));
         }
         let nodes = sim.store().list(&NODES);
         found.extend(self.check_roles(&nodes));
@@ -116,7 +116,7 @@ impl Baseline {
     fn check_roles(&self, nodes: &[Arc<Value>]) -> Vec<Violation> {
         let now = roles(nodes);
         let changed = self.roles.iter().filter_map(|(node, then)| Some((node, then, now.get(node).filter(|now| *now != then)?)));
-        changed.map(|(node, then, now)| Violation(format!("{node} has the roles {now:?}, and had {then:?}"))).collect()
+        changed.map(|(node, then, now)| Violation(format!("{node} has the roles {now:?}, had {then:?}"))).collect()
     }
 
     /// That a cordon is as it was wherever a client set or took one; those of the cluster itself are its own affair.
@@ -126,8 +126,8 @@ impl Baseline {
         let by_client = changed.filter(|node| last_cordon(audit, node) == Some(now.contains(*node)));
         by_client
             .map(|node| {
-                let words = if now.contains(node) { "is cordoned, and was not" } else { "is not cordoned any more, and was" };
-                Violation(format!("{node} {words} before"))
+                let words = if now.contains(node) { "was left cordoned" } else { "was uncordoned" };
+                Violation(format!("{node} {words}"))
             })
             .collect()
     }
@@ -232,7 +232,7 @@ pub fn hops_requested_once(audit: &[AuditRecord], hops: &[&str]) -> Vec<Violatio
     if targets == hops {
         return vec![];
     }
-    vec![Violation(format!("the updates asked for are {targets:?}, and should be {hops:?}"))]
+    vec![Violation(format!("the requested updates are {targets:?}, expected {hops:?}"))]
 }
 
 /// That the cluster completed each hop, the last one last.
@@ -245,7 +245,7 @@ pub fn hops_completed(store: &Store, hops: &[&str]) -> Vec<Violation> {
     if newest == expected {
         return vec![];
     }
-    vec![Violation(format!("the newest updates are {newest:?}, and should be {expected:?}"))]
+    vec![Violation(format!("the newest updates are {newest:?}, expected {expected:?}"))]
 }
 
 /// That each of these nodes rebooted this often, each time with a new boot id; what the scenario rebooted does not count.
@@ -257,7 +257,7 @@ pub fn rebooted(reboots: &[Reboot], nodes: &BTreeSet<&String>, times: RangeInclu
         if !times.contains(&own.len()) || boots.len() != own.len() {
             let when: Vec<String> = own.iter().map(|r| format!("{} into {}", r.at, r.config)).collect();
             let most = times.end();
-            found.push(Violation(format!("{node} rebooted {} times ({}), and should {most} times", own.len(), when.join("; "))));
+            found.push(Violation(format!("{node} rebooted {} times ({}), expected {most}", own.len(), when.join("; "))));
         }
     }
     found
@@ -269,7 +269,7 @@ pub fn no_machine_deleted(ledger: &Ledger) -> Vec<Violation> {
         let who = match d.by {
             Deleter::Scenario => return None,
             Deleter::HealthCheck => "a health check",
-            Deleter::Client => "somebody",
+            Deleter::Client => "a client",
         };
         Some(Violation(format!("{who} deleted machine {} of node {} at {}", d.machine, d.node, d.at)))
     };
@@ -279,7 +279,7 @@ pub fn no_machine_deleted(ledger: &Ledger) -> Vec<Violation> {
 /// That no NodeHealthCheck had a node rebooted.
 pub fn no_node_remediated(ledger: &Ledger) -> Vec<Violation> {
     let sentence = |r: &crate::controllers::ledger::Remediation| {
-        Violation(format!("the health check {} had {} rebooted at {}", r.check, r.node, r.at))
+        Violation(format!("health check {} rebooted {} at {}", r.check, r.node, r.at))
     };
     ledger.remediations.iter().map(sentence).collect()
 }
@@ -287,7 +287,7 @@ pub fn no_node_remediated(ledger: &Ledger) -> Vec<Violation> {
 /// That no pool ever had more nodes out of service for an update than it allows.
 pub fn budgets_kept(ledger: &Ledger) -> Vec<Violation> {
     let over = ledger.disruptions.iter().filter(|d| d.updating > d.allowed);
-    over.map(|d| Violation(format!("pool {} updated {} nodes at once at {}, and allows {}", d.pool, d.updating, d.at, d.allowed)))
+    over.map(|d| Violation(format!("pool {} updated {} nodes at once at {}, but allows {}", d.pool, d.updating, d.at, d.allowed)))
         .collect()
 }
 

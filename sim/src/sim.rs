@@ -247,7 +247,10 @@ impl Sim {
 
     /// Sets where the cluster finds its update service, as an administrator would.
     pub fn set_upstream(&self, url: &str) -> Result<(), ApiError> {
-        self.store().modify(&CLUSTERVERSIONS, None, "version", |v| v["spec"]["upstream"] = json!(url)).map(drop)
+        let modify = |change: &dyn Fn(&mut Value)| self.store().modify(&CLUSTERVERSIONS, None, "version", change).map(drop);
+        modify(&|version| version["spec"]["upstream"] = json!(url))?;
+        // The cluster had the address long before anyone looks at it.
+        modify(&|version| version["status"]["observedGeneration"] = version["metadata"]["generation"].clone())
     }
 }
 

@@ -94,7 +94,7 @@ async fn what_a_client_leaves_behind_is_found() {
     let cordon = |on: bool| json!({ "spec": { "unschedulable": on } });
     let role = |value| json!({ "metadata": { "labels": { "node-role.kubernetes.io/canary": value } } });
     let cases = [
-        (worker, cordon(true), cordon(false), "worker-0 is cordoned, and was not before"),
+        (worker, cordon(true), cordon(false), "worker-0 was left cordoned"),
         (worker, role(json!("")), role(json!(null)), "worker-0 has the roles"),
         (check, json!({ "spec": { "pauseRequests": ["me"] } }), json!({ "spec": { "pauseRequests": [] } }), "pause requests are"),
     ];
@@ -110,7 +110,7 @@ async fn what_a_client_leaves_behind_is_found() {
     let pool = json!({ "metadata": { "name": "canary" }, "spec": { "machineConfigSelector": {}, "nodeSelector": {} } });
     sim.store().create(&MACHINECONFIGPOOLS, pool).expect("a new pool");
     let found: Vec<String> = before.check_given_back(&sim).iter().map(ToString::to_string).collect();
-    assert_eq!(found, ["pool canary is still there, and was not before"]);
+    assert_eq!(found, ["pool canary was created and not removed"]);
 }
 
 #[tokio::test(start_paused = true)]

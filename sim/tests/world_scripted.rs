@@ -46,7 +46,7 @@ async fn a_machine_that_a_client_deletes_is_named() {
     pass(&sim, 30).await;
     eus_update(&sim).await;
     let broken = broken(&sim, &before);
-    assert!(broken.iter().any(|said| said.contains(&format!("somebody deleted machine {machine}"))), "{broken:?}");
+    assert!(broken.iter().any(|said| said.contains(&format!("a client deleted machine {machine}"))), "{broken:?}");
     assert!(broken.iter().any(|said| said.contains("worker-1 rebooted 0 times")), "{broken:?}");
 }
 

@@ -119,6 +119,13 @@ impl Stage {
         }
     }
 
+    /// The next run on the same cluster, in a journal of its own.
+    #[must_use]
+    pub fn next_run(self, workflow: &'static str) -> Self {
+        let run = RunId::new(self.clock.now(), [8; 10]);
+        Self { run, ..Self::around(self.sim, workflow) }
+    }
+
     /// The clock of the worker; it shows what the cluster's shows.
     pub fn clock(&self) -> &Arc<dyn Clock> {
         &self.clock

@@ -167,7 +167,7 @@ async fn from_a_required_mirror_another_laptop_goes_on_at_once_and_no_step_is_do
         assert!(said(&status).contains(&format!("{}, required: ", scene.mirror())), "seed {seed}: {}", said(&status));
         let adopted = scene.run("b", &["adopt", "--from", &scene.mirror(), "--reason", "laptop a is lost"]).await;
         assert!(adopted.status.success(), "seed {seed}: {}", said(&adopted));
-        assert!(said(&adopted).contains("the mirror was required: nothing was changed"), "seed {seed}: {}", said(&adopted));
+        assert!(said(&adopted).contains("the mirror was required: it has every change"), "seed {seed}: {}", said(&adopted));
         scene.judge(&run);
     }
 }
@@ -203,7 +203,7 @@ async fn a_mirror_vouches_for_nothing_that_another_laptop_did_since() {
     let adopted = scene.run("b", &["adopt", "--from", "cluster", "--no-drive"]).await;
     assert!(adopted.status.success(), "{}", said(&adopted));
     let before = scene.writes();
-    let mark = format!("was adopted into journal {} since", journal(&scene.path("b")));
+    let mark = format!("has since been adopted into journal {}", journal(&scene.path("b")));
     for _ in 0..2 {
         let adopted = scene.run("c", &["adopt", "--from", "cluster"]).await;
         assert_eq!(adopted.status.code(), Some(3), "{}", said(&adopted));
@@ -211,10 +211,10 @@ async fn a_mirror_vouches_for_nothing_that_another_laptop_did_since() {
     }
     // From here on its own mirror says what it did.
     let again = scene.run("c", &["adopt", "--from", "cluster", "--mirror", "cluster", "--mirror-required"]).await;
-    assert!(said(&again).contains("was adopted into this journal before"), "{}", said(&again));
+    assert!(said(&again).contains("was already adopted into this journal"), "{}", said(&again));
     let adopted = scene.run("d", &["adopt", "--from", "cluster"]).await;
     assert_eq!(adopted.status.code(), Some(3), "it is still paused: {}", said(&adopted));
-    assert!(!said(&adopted).contains(" since, whose records"), "{}", said(&adopted));
+    assert!(!said(&adopted).contains("has since been adopted"), "{}", said(&adopted));
     assert_eq!(scene.writes(), before);
     let events: Vec<Event> = records(&scene.path("d")).into_iter().skip(run.records.len()).map(|record| record.event).collect();
     let [Event::RunAdopted { .. }, Event::RunPaused { .. }, Event::RunAdopted { from, .. }] = events.as_slice() else {
@@ -252,7 +252,7 @@ async fn a_repaired_journal_is_behind_its_mirror_and_is_told_to_adopt() {
         assert!(unpaused.status.success(), "{}", said(&unpaused));
         let told_to_adopt = |refused: &Output| {
             assert_eq!(refused.status.code(), Some(1), "{}", said(refused));
-            let next = format!("`windlass adopt --from {}` takes what it has", scene.mirror());
+            let next = format!("take over its runs with `windlass adopt --from {}`", scene.mirror());
             assert!(said(refused).contains(&next), "{}", said(refused));
         };
         for args in [&["resume", &id, "--yes"][..], &["resume", "--yes"]] {
@@ -272,7 +272,7 @@ async fn a_repaired_journal_is_behind_its_mirror_and_is_told_to_adopt() {
         // What the repair recorded stands where the mirror has something else.
         let again = scene.run("a", &["adopt", "--from", &scene.mirror()]).await;
         assert_eq!(again.status.code(), Some(1), "{}", said(&again));
-        assert!(said(&again).contains("adopt into an empty one with --journal DIR"), "{}", said(&again));
+        assert!(said(&again).contains("to adopt into an empty one, use --journal DIR"), "{}", said(&again));
         let adopted = scene.run("b", &["adopt", "--from", &scene.mirror(), "--reason", "laptop a was repaired"]).await;
         assert!(adopted.status.success(), "{}", said(&adopted));
         scene.judge(&run);

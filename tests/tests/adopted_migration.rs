@@ -205,9 +205,9 @@ fn nothing_is_done_before_a_person_has_seen_what_was_found() {
         for part in [
             "network.config: spec.networkType OVNKubernetes, status.networkType OVNKubernetes, status.migration OVNKubernetes",
             "5 of 5 nodes are prepared for OVN-Kubernetes",
-            "Done, and not done again:",
+            "Already done, not repeated:",
             "- the reboot of master-1, worker-0",
-            "- tell master-0, master-2, worker-1 to reboot once",
+            "- reboot master-0, master-2, worker-1 once",
         ] {
             assert!(question.contains(part), "{part}: {question}");
         }
@@ -262,15 +262,15 @@ fn what_contradicts_itself_or_cannot_be_told_stops_plan_and_run() {
         });
     };
     // Nothing was done at all.
-    check(Stop::Done, &|_| {}, "nothing of a migration to OVNKubernetes has begun; `windlass start sdn-to-ovn`");
+    check(Stop::Done, &|_| {}, "no migration to OVNKubernetes has started yet; run it with `windlass start sdn-to-ovn`");
     let end = |stage: &Stage| set(stage, true, &["spec", "migration"], &Value::Null);
-    check(Stop::RebootedInPart, &end, "the migration was ended, and master-0, master-2, worker-1 have not rebooted");
-    check(Stop::Rolling, &end, "on their way back");
+    check(Stop::RebootedInPart, &end, "the migration was ended, but master-0, master-2, worker-1 have not rebooted");
+    check(Stop::Rolling, &end, "they are being rolled back");
     let silence = |stage: &Stage| {
         let when = When::default();
         stage.sim.disturb(WorldFault::NodeSilent { when, node: "worker-1".to_owned(), minutes: None });
     };
-    check(Stop::RebootedInPart, &silence, "whether worker-1 has rebooted since the switch can't be told: it is not ready");
+    check(Stop::RebootedInPart, &silence, "can't tell whether worker-1 has rebooted since the switch: it is not ready");
     let lose = |stage: &Stage| {
         let key = "machineconfiguration.openshift.io/currentConfig";
         let edit = |node: &mut Value| node["metadata"]["annotations"][key] = json!("rendered-worker-older");

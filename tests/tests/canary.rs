@@ -190,10 +190,10 @@ async fn an_alert_that_begins_to_fire_in_the_soak_stops_there_and_is_shown() {
     let told = |event: Event| if let Event::GateOpened { text, .. } = event { Some(text) } else { None };
     let question = stage.history().into_iter().find_map(|record| told(record.event)).unwrap();
     assert!(
-        question.starts_with("Wave canary failed: ask the health probes for wave canary after its soak: alerts: ShopDown"),
+        question.starts_with("Canary wave canary failed: run the health probes for wave canary after its soak: alerts: ShopDown"),
         "{question}"
     );
-    assert!(question.contains("nobody can buy") && question.contains("Approve to go on"), "{question}");
+    assert!(question.contains("nobody can buy") && question.contains("Approve to continue"), "{question}");
 }
 
 /// The simulated cluster has no such address.
@@ -225,10 +225,10 @@ async fn a_wave_that_fails_is_drained_if_asked_and_stays_so_when_a_person_stops_
         nothing_left_behind_unseen(&stage, expect);
     };
     check("hold", true, "Completed", &[]).await;
-    check("hold", false, "tester stopped the update after wave canary had failed", &[]).await;
+    check("hold", false, "tester stopped the run after canary wave canary failed", &[]).await;
     check("drain", true, "Completed", &[]).await;
     let owed = ["node/worker-1/cordon", "pool/workerpool-canary/wave"];
-    check("drain", false, "still cordoned: worker-1; once they are well: oc adm uncordon worker-1", &owed).await;
+    check("drain", false, "Still cordoned: worker-1. Once they are healthy: oc adm uncordon worker-1", &owed).await;
 }
 
 /// The update itself, with one wave before the other workers.
@@ -266,9 +266,11 @@ async fn an_update_that_stops_at_its_wave_leaves_the_other_workers_as_they_are_a
     stage.tell(What::Reject { gate }).unwrap().unwrap();
     stage.resume(None).await.unwrap();
     let Ending::Failed(error) = stage.ending() else { panic!("{:?}", stage.ending()) };
-    for told in
-        ["stopped the update after wave canary had failed", "unpausing pool worker reboots", "oc delete mcp workerpool-canary"]
-    {
+    for told in [
+        "stopped the run after canary wave canary failed",
+        "windlass start eus-update --to 4.18",
+        "oc delete mcp workerpool-canary",
+    ] {
         assert!(error.contains(told), "{told}: {error}");
     }
     let rebooted: Vec<String> =

@@ -59,13 +59,16 @@ impl Site {
     }
 }
 
-/// Catches: an error repeats the environment, the arguments or the output of the plugin.
+/// Catches: an error repeats the environment, the arguments or the output of the plugin; or one that is recorded repeats its messages.
 #[tokio::test]
-async fn what_a_failing_plugin_was_given_and_printed_is_in_no_error() -> Result<()> {
+async fn of_a_failing_plugin_only_its_last_message_is_said_and_only_at_the_start() -> Result<()> {
     let site = Site::new().await?;
     let fail = site.path("fail");
     let answer = format!(r#"{{"status":{{"token":"{}","expirationTimestamp":"'$(date -u +%FT%TZ)'"}}}}"#, site.token()?);
-    let text = format!("[ -e {} ] && {{ echo MARK-OUT; echo MARK-ERR >&2; exit 3; }}\necho '{answer}'", fail.display());
+    let text = format!(
+        "[ -e {} ] && {{ echo MARK-OUT; echo one moment >&2; echo the session has expired, run: sso login >&2; exit 3; }}\necho '{answer}'",
+        fail.display()
+    );
     let plugin = site.program("plugin", &text)?;
     let exec = "{apiVersion: client.authentication.k8s.io/v1, interactiveMode: Never, args: [MARK-ARG], env: [{name: KEY, value: MARK-ENV}]";
     let connection = site.kubeconfig(&format!("exec: {exec}, command: {}}}", plugin.display()))?;
@@ -80,7 +83,7 @@ async fn what_a_failing_plugin_was_given_and_printed_is_in_no_error() -> Result<
         ("unauthorized", format!("get clusterversions/version: no credentials: {named}; log in again, then retry").as_str())
     );
     let Err(error) = Cluster::connect_with(&connection, Settings::default()).await else { panic!("connected") };
-    assert_eq!(error.to_string(), format!("{named}; run it by hand to see why, then retry"));
+    assert_eq!(error.to_string(), format!("{named}: the session has expired, run: sso login; do what it says, then retry"));
     assert!(!format!("{error:?}").contains("MARK"), "{error:?}");
     Ok(())
 }

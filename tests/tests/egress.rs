@@ -13,7 +13,7 @@ use windlass_sim::{ClusterShape, Scenario, shape::NetworkPlugin};
 use windlass_tests::{Ending, Stage, on_paused_time};
 
 const GATES: [&str; 2] = ["prepare-nodes", "switch-network"];
-const ALL: &str = "carried over: 3 egress IPs, 2 egress firewalls, multicast in 1 namespace";
+const ALL: &str = "migrated: 3 egress IPs, 2 egress firewalls, multicast in 1 namespace";
 
 fn shape(network: NetworkPlugin) -> ClusterShape {
     ClusterShape { network, egress: true, health_check_minutes: None, ..ClusterShape::default() }
@@ -62,7 +62,11 @@ fn all_comes_over_to_ovn_kubernetes_and_a_copy_stays() {
         let store = stage.sim.store();
         assert_eq!(names(&store.list(&EGRESSIPS)), ["egressip-billing", "egressip-mail"]);
         assert_eq!((store.list(&EGRESSNETWORKPOLICIES).len(), store.list(&NETNAMESPACES).len()), (0, 0));
-        let path = result.split("the network before: ").nth(1).and_then(|rest| rest.split(" (sha256").next()).expect("a copy");
+        let path = result
+            .split("copy of the network's configuration: ")
+            .nth(1)
+            .and_then(|rest| rest.split(" (sha256").next())
+            .expect("a copy");
         let copy: Value = serde_json::from_str(&std::fs::read_to_string(path).expect("it is there")).expect("it is JSON");
         let items = copy["items"].as_array().expect("items");
         let policy = |item: &&Value| item["kind"] == "EgressNetworkPolicy" && item["metadata"]["namespace"] == "mail";
@@ -92,7 +96,7 @@ fn what_is_left_behind_is_told_before_and_not_asked_about_later() {
         let input = json!({"features": {"egress_firewall": false, "multicast": false}});
         let stage = migrate("sdn-to-ovn", shape(NetworkPlugin::Sdn), input).await;
         let result = result(&stage);
-        assert!(result.contains("carried over: 3 egress IPs\""), "{result}");
+        assert!(result.contains("migrated: 3 egress IPs\""), "{result}");
         assert!(stage.sim.store().list(&EGRESSFIREWALLS).is_empty());
         let warnings = report(&stage).warnings.join("\n");
         for line in [
@@ -136,10 +140,7 @@ fn who_goes_on_without_it_finds_it_in_the_result() {
         let stage = migrate("sdn-to-ovn", lossy(), json!({})).await;
         stage.approve("egress-differs").await.expect("an open gate");
         let result = result(&stage);
-        assert!(
-            result.contains("not carried over, and gone on without: mail has no egress IP any more; it had 10.0.200.3"),
-            "{result}"
-        );
+        assert!(result.contains("not migrated, and accepted: mail no longer has an egress IP; it had 10.0.200.3"), "{result}");
     });
 }
 

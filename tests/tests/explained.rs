@@ -171,7 +171,7 @@ fn a_node_that_does_not_come_back() {
     let lost = |sim: &Sim| {
         nodes(sim).iter().any(|node| lasts(node, "Ready", "Unknown", 20, sim) || lasts(node, "Ready", "False", 20, sim))
     };
-    rolling(&[fault], lost, "does not come back");
+    rolling(&[fault], lost, "has not come back");
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn a_pod_that_does_not_end() {
             ends.is_some_and(|ends| sim.clock().now() - ends >= TimeDelta::minutes(5))
         })
     };
-    rolling(&[fault], stuck, "should have ended more than 5 min ago");
+    rolling(&[fault], stuck, "still terminating, 5 min or more past");
 }
 
 #[test]
@@ -234,7 +234,7 @@ fn an_update_that_is_refused() {
         let version = sim.store().get(&CLUSTERVERSIONS, None, "version").unwrap();
         lasts(&version, "ReleaseAccepted", "False", 0, sim)
     };
-    updating(fault, refused, "the update is not accepted yet, the cluster tries again: ");
+    updating(fault, refused, "the update is not accepted yet, the cluster is retrying: ");
 }
 
 #[test]
@@ -255,7 +255,7 @@ fn an_update_that_stands_still() {
         }
         sim.clock().now() - last.1 >= TimeDelta::minutes(40)
     };
-    updating(fault, still, "the update has not moved for 40 min");
+    updating(fault, still, "the update has made no progress for 40 min");
 }
 
 #[test]
@@ -273,7 +273,7 @@ fn somebody_who_uncordons_a_draining_node() {
     let free = |sim: &Sim| {
         nodes(sim).iter().any(|node| is_draining(node) && node["spec"]["unschedulable"] != true && after_minutes(sim, 6))
     };
-    rolling(&[stuck, uncordoned], free, "was uncordoned by somebody while it drains");
+    rolling(&[stuck, uncordoned], free, "was uncordoned during its drain");
 }
 
 #[test]
@@ -289,7 +289,7 @@ fn a_machine_config_that_is_added_during_the_update() {
         }
         seen.len() > 2
     };
-    updating(fault, moved, "pool master has moved its target again");
+    updating(fault, moved, "pool master has changed its target again");
 }
 
 fn after_minutes(sim: &Sim, minutes: i64) -> bool {

@@ -24,8 +24,6 @@ use windlass_sim::{ClusterShape, Sim, SimClock};
 enum Sight {
     /// A check of the preflight, which at least warns; its id and a part of its evidence.
     Check(&'static str, &'static str),
-    /// A check of the preflight, whatever it comes to: the cluster itself cannot tell; its id and a part of its evidence.
-    Note(&'static str, &'static str),
     /// The way to the release cannot be found, and this is a part of the reason.
     NoWay(&'static str),
     /// The way avoids it: these are the versions on it.
@@ -34,15 +32,15 @@ enum Sight {
     Words(&'static [&'static str], fn(&Sim) -> bool),
 }
 
-use Sight::{Check, NoWay, Note, Way, Words};
+use Sight::{Check, NoWay, Way, Words};
 
 /// What sees each.
 const TABLE: &[(u8, Sight)] = &[
-    (1, Words(&["node worker-0 does not drain", "budget legacy/till-worker-0"], |sim| drains(sim, "worker-0"))),
+    (1, Words(&["node worker-0 does not drain", "PDB legacy/till-worker-0"], |sim| drains(sim, "worker-0"))),
     (2, Check("budgets", "image-registry-extra")),
     (3, Check("nodes", "worker-1")),
     (4, Check("cordons", "worker-1")),
-    (5, Check("certificates", "kube-apiserver-to-kubelet-signer ends in")),
+    (5, Check("certificates", "kube-apiserver-to-kubelet-signer expires in")),
     (6, Words(&["node master-0", "was rebooted 2 times"], |sim| rebooted(sim, "master-0", 2))),
     (7, Words(&["node worker-0 is not ready"], |sim| is_down(sim, "worker-0"))),
     (8, Check("images", "master-1")),
@@ -50,18 +48,18 @@ const TABLE: &[(u8, Sight)] = &[
     (10, Check("nodes", "worker-1")),
     (11, Check("cordons", "worker-0")),
     (12, Check("nodes", "gpu-0 is in several custom pools")),
-    (13, Words(&["pool master has moved its target again", "99-master-added"], |sim| has_config(sim, "99-master-added"))),
+    (13, Words(&["pool master has changed its target again", "99-master-added"], |sim| has_config(sim, "99-master-added"))),
     (
         14,
-        Words(&["is being deleted; it is node worker-1"], |sim| {
+        Words(&["is being deleted (node worker-1)"], |sim| {
             any(sim, &MACHINES, |m| m["metadata"]["deletionTimestamp"].is_string())
         }),
     ),
     (15, Words(&["node worker-0", "legacy/ledger-worker-0"], |sim| is_overdue(sim, "ledger-worker-0"))),
-    (18, Words(&["node worker-0 was uncordoned by somebody"], |sim| is_let_go(sim, "worker-0"))),
+    (18, Words(&["node worker-0 was uncordoned during its drain"], |sim| is_let_go(sim, "worker-0"))),
     (19, Check("removed-apis", "nightly")),
     (20, Check("upgradeable", "IncompatibleOperatorsInstalled")),
-    (21, NoWay("no path leads")),
+    (21, NoWay("there is no update path")),
     (22, Way(&["4.17.11", "4.18.5"])),
     (23, Words(&["the update is not accepted yet"], |sim| version_says(sim, "ReleaseAccepted", "False"))),
     (25, Words(&["waiting on kube-apiserver"], |sim| version_waits(sim, "waiting on kube-apiserver"))),
@@ -70,9 +68,9 @@ const TABLE: &[(u8, Sight)] = &[
     (28, Check("pools", "pool worker is moving to")),
     (29, Check("upgradeable", "MissingUpgradeableAnnotation")),
     (30, Check("upgradeable", "ClusterVersionOverridesSet")),
-    (31, NoWay("no path leads")),
+    (31, NoWay("there is no update path")),
     (32, Check("etcd", "master-1")),
-    (33, Note("etcd", "take a backup with cluster-backup.sh")),
+    (33, Check("backup", "no etcd backup is known")),
     (35, Check("evictable", "virt-launcher-till-database")),
 ];
 
@@ -241,12 +239,11 @@ async fn miss(hazard: &Hazard, sight: &Sight) -> Option<String> {
     let preflight = json!({ "target": "4.18", "pause_days": 14 });
     let way = json!({ "channel": "eus-4.18", "target": "4.18" });
     match sight {
-        Check(id, part) | Note(id, part) => {
+        Check(id, part) => {
             let report = scene.look::<Preflight>(preflight).await.expect("a preflight");
             let Some(check) = report.checks.iter().find(|check| check.id == *id) else { return Some(format!("no check {id}")) };
             let evidence = check.evidence.join("; ");
-            let loud = check.verdict != CheckVerdict::Pass || matches!(sight, Note(..));
-            let seen = loud && evidence.contains(part);
+            let seen = check.verdict >= CheckVerdict::Warn && evidence.contains(part);
             (!seen).then(|| format!("{id} says {}: {evidence}", check.verdict))
         }
         NoWay(part) => match scene.look::<ResolvePath>(way).await {
@@ -288,7 +285,8 @@ fn every_hazard_is_seen() {
 #[test]
 fn nothing_is_seen_where_nothing_is_wrong() {
     let calm = Hazard { number: 0, title: "none", apply: |_| {}, scenario: windlass_sim::Scenario::calm };
-    for (number, sight) in TABLE.iter().filter(|(_, sight)| matches!(sight, Check(..) | NoWay(_))) {
+    // No cluster keeps a record of its backups (F33), so each is warned.
+    for (number, sight) in TABLE.iter().filter(|(number, sight)| *number != 33 && matches!(sight, Check(..) | NoWay(_))) {
         on_paused_time(async {
             assert!(miss(&calm, sight).await.is_some(), "what sees F{number} sees it on a sound cluster, too");
         });

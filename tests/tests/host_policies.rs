@@ -86,7 +86,7 @@ fn another_policy_of_the_name_is_left_alone_and_told() {
         assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
         assert_eq!(names(&stage), ["bond0-static", "storage-net"]);
         let result = format!("{:?}", stage.state().expect("it is there").ended);
-        assert!(result.contains("there is another policy bond0-static now, which was left alone"), "{result}");
+        assert!(result.contains("policy bond0-static was replaced in the meantime and left alone"), "{result}");
     });
 }
 

@@ -163,7 +163,7 @@ fn a_load_balancer_that_is_being_changed_is_waited_for() {
 #[test]
 fn a_load_balancer_that_breaks_when_it_is_deleted_is_shown_to_a_person() {
     let fail = |stage: &Stage| cloud(stage).fail_deletion(&ours(stage, Kind::LoadBalancer).id);
-    meets(&Obstacle { stage: fail, asks: Some("went into ERROR instead of going"), mend: |_| {} });
+    meets(&Obstacle { stage: fail, asks: Some("went into ERROR instead of being deleted"), mend: |_| {} });
 }
 
 /// Octavia then shows it without its tags. Seen to fail with the tag looked at before the state.
@@ -189,7 +189,7 @@ fn a_port_of_somebody_else_in_a_network_of_kuryrs_is_shown_to_a_person() {
             cloud(stage).change(Kind::Port, &port.id, |port| port["tags"] = tags.clone());
         }
     };
-    meets(&Obstacle { stage, asks: Some("do not carry the tag"), mend });
+    meets(&Obstacle { stage, asks: Some("do not have the tag"), mend });
 }
 
 /// Somebody took a security group over after it was written down. Seen to fail with the tag looked at when ids are captured only.
@@ -205,7 +205,7 @@ fn what_lost_the_tag_since_it_was_captured_is_not_deleted() {
             cloud(stage).change(Kind::SecurityGroup, &group.id, |group| group["tags"] = tags.clone());
         }
     };
-    meets(&Obstacle { stage, asks: Some("does not carry the tag"), mend });
+    meets(&Obstacle { stage, asks: Some("does not have the tag"), mend });
 }
 
 /// F48: the vendor's clean-up reads the ids from objects that it deletes before it is done. Seen to fail with the first list of ids
@@ -251,7 +251,7 @@ fn a_cloud_that_keeps_the_tunnels_from_the_nodes_stops_it_before_anything_change
         for group in cloud(&stage).objects().into_iter().filter(|object| object.kind == Kind::SecurityGroup) {
             cloud(&stage).change(Kind::SecurityGroup, &group.id, |group| group["security_group_rules"] = json!([]));
         }
-        let words = "cloud openstack lets no UDP 6081 through to master-0, master-1, master-2, worker-0, worker-1";
+        let words = "cloud openstack blocks UDP 6081 to master-0, master-1, master-2, worker-0, worker-1";
         let planned = stage.plan(&input).await.expect("a plan").blockers.join("; ");
         assert!(planned.contains(words), "{planned}");
         stage.start(&input, &approvals, None, None).await.expect("the stage works");
@@ -269,7 +269,7 @@ fn the_installers_router_stays() {
         let stage = at_the_gate(shape).await;
         let routers = || cloud(&stage).objects().into_iter().filter(|object| object.kind == Kind::Router).count();
         let before = routers();
-        assert!(stage.question("clean-up-kuryr").contains("the installer made it"), "{}", stage.question("clean-up-kuryr"));
+        assert!(stage.question("clean-up-kuryr").contains("the installer created it"), "{}", stage.question("clean-up-kuryr"));
         approve(&stage, vec!["clean-up-kuryr".to_owned()]).await;
         assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
         assert_eq!(routers(), before);

@@ -46,7 +46,8 @@ impl Scene {
     async fn start(&self, kubeconfig: &str, flags: &[&str]) {
         let update = ["eus-update", "--to", "4.18"];
         let plan = self.expect_on(0, kubeconfig, &[&["plan"], &update[..]].concat()).await;
-        let digest = plan.split(", plan ").nth(1).and_then(|rest| rest.lines().next()).expect("a plan has a digest");
+        let digest =
+            plan.split("plan digest ").nth(1).and_then(|rest| rest.split_whitespace().next()).expect("a plan has a digest");
         self.expect_on(3, kubeconfig, &[&["start", "--digest", digest], &update[..], flags].concat()).await;
     }
 
@@ -115,7 +116,7 @@ async fn from_one_mirror_to_another_no_old_one_goes_on_vouching() {
     assert_eq!(scene.share("one"), (true, 1));
     let one = scene.path("one").display().to_string();
     let (row, object) = scene.mirror().await;
-    assert_eq!(row, format!("{one}, required: has every record"));
+    assert_eq!(row, format!("{one}, required: up to date"));
     let expect = json!({"target": one, "required": true, "held_to": object["held_to"], "behind": 0, "since": null, "error": null,
         "refused": false});
     assert_eq!(object, expect);
@@ -126,7 +127,7 @@ async fn from_one_mirror_to_another_no_old_one_goes_on_vouching() {
         let said = scene.expect(1, &["resume", "--mirror", place]).await;
         let two = scene.path("two").display().to_string();
         let expect =
-            format!("the mirror {two} still vouches for every change, and can't be told otherwise: there is no such directory");
+            format!("the mirror {two} is still marked as required, and that can't be changed: there is no such directory");
         assert!(said.contains(&expect) && said.contains(&format!("next: make {two} reachable, then retry")), "{place}: {said}");
         assert_eq!(scene.mirror().await.1["target"], two, "{place}: it is still the mirror");
         assert!(scene.is_free(), "{place}");
@@ -135,7 +136,7 @@ async fn from_one_mirror_to_another_no_old_one_goes_on_vouching() {
     moved(&scene.path("away"), &scene.path("two"));
     scene.expect(3, &["resume", "--mirror", "cluster", "--mirror-required"]).await;
     assert_eq!((scene.share("two"), scene.in_cluster().await), ((false, 1), (true, 1)));
-    assert_eq!(scene.mirror().await.0, "cluster, required: has every record");
+    assert_eq!(scene.mirror().await.0, "cluster, required: up to date");
     // Remembered, with what was said of it.
     scene.expect(3, &["resume"]).await;
     assert_eq!(scene.in_cluster().await, (true, 1));
@@ -149,7 +150,7 @@ async fn a_mirror_is_ended_by_none() {
     for place in ["one", "cluster"] {
         let scene = Scene::new(&["--mirror", place, "--mirror-required"]).await;
         let said = scene.expect(2, &["resume", "--mirror", "none", "--mirror-required"]).await;
-        assert!(said.contains("there is no mirror that could be required"), "{said}");
+        assert!(said.contains("--mirror-required needs a mirror"), "{said}");
         scene.expect(3, &["resume", "--mirror", "none"]).await;
         let vouches = if place == "one" { scene.share("one").0 } else { scene.in_cluster().await.0 };
         assert!(!vouches && !scene.path("journal/mirror.json").exists() && !scene.path("none").exists(), "{place}");
@@ -169,7 +170,7 @@ async fn status_says_how_far_a_mirror_is_behind_and_why() {
     assert_eq!((&object["behind"], &object["error"], object["since"].is_string()), (&json!(1), &Value::Null, true));
     moved(&scene.path("one"), &scene.path("away"));
     let said = scene.expect(3, &["resume"]).await;
-    assert!(said.contains("there is no such directory; it is brought up to date later"), "{said}");
+    assert!(said.contains("there is no such directory; it will be updated later"), "{said}");
     let (row, object) = scene.mirror().await;
     assert!(row.contains(" records behind for ") && row.ends_with(": there is no such directory"), "{row}");
     assert!(object["behind"].as_u64().is_some_and(|behind| behind > 1), "{object}");
@@ -177,7 +178,7 @@ async fn status_says_how_far_a_mirror_is_behind_and_why() {
     moved(&scene.path("away"), &scene.path("one"));
     scene.expect(3, &["resume"]).await;
     let (row, object) = scene.mirror().await;
-    assert!(row.ends_with(": has every record"), "{row}");
+    assert!(row.ends_with(": up to date"), "{row}");
     assert_eq!((&object["behind"], &object["error"]), (&json!(0), &Value::Null));
 }
 
@@ -189,10 +190,10 @@ async fn without_the_permission_a_mirror_in_the_cluster_is_refused_or_lags() {
     scene.sim.faults().add(FaultScript { api: vec![ApiFault { on, when: When::default(), effect: Effect::Forbidden }] });
     let missing = "permission missing: list secrets in namespace windlass";
     let said = scene.expect(1, &["resume", "--mirror", "cluster"]).await;
-    let next = "next: `windlass rbac WORKFLOW --mirror cluster` prints what to have applied for this login";
+    let next = "next: `windlass rbac WORKFLOW --mirror cluster` prints the roles that this login needs";
     assert!(said.contains(missing) && said.contains(next) && scene.is_free(), "{said}");
     let said = scene.expect(3, &["resume"]).await;
-    assert!(said.contains(missing) && said.contains("it is brought up to date later"), "{said}");
+    assert!(said.contains(missing) && said.contains("it will be updated later"), "{said}");
     let (row, object) = scene.mirror().await;
     assert!(row.starts_with("cluster: ") && row.contains(missing), "{row}");
     assert!(object["behind"].as_u64().is_some_and(|behind| behind > 0), "{object}");
@@ -200,7 +201,7 @@ async fn without_the_permission_a_mirror_in_the_cluster_is_refused_or_lags() {
     assert!(said.contains(missing) && said.contains(next), "{said}");
     scene.sim.faults().clear();
     scene.expect(3, &["resume"]).await;
-    assert_eq!(scene.mirror().await.0, "cluster: has every record");
+    assert_eq!(scene.mirror().await.0, "cluster: up to date");
     let said = scene.expect(0, &["rbac", "eus-update", "--mirror", "cluster"]).await;
     assert!(said.contains("- secrets"), "{said}");
 }
@@ -218,11 +219,15 @@ async fn a_journal_that_was_put_back_from_an_old_copy_gets_what_its_mirror_has()
         std::fs::remove_dir_all(&journal).expect("it can be removed");
         moved(&old, &journal);
         let said = scene.expect(1, &["resume"]).await;
-        assert!(said.contains("adopt them from it first") && said.contains("next: `windlass adopt --from "), "{place}: {said}");
+        assert!(
+            said.contains("adopt the run from it first")
+                && said.contains("next: take over its runs with `windlass adopt --from "),
+            "{place}: {said}"
+        );
         scene.expect(3, &["adopt", "--from", place, "--reason", "put back from a copy"]).await;
         let history = scene.expect(0, &["history", "latest"]).await;
         assert!(history.contains("this is not in the copy"), "{place}: {history}");
-        assert!(scene.mirror().await.0.ends_with(": has every record"), "{place}");
+        assert!(scene.mirror().await.0.ends_with(": up to date"), "{place}");
     }
 }
 
@@ -243,7 +248,7 @@ async fn each_cluster_has_the_mirror_of_its_own_runs() {
     for run in runs.as_array().expect("a list") {
         let run = run["run"].as_str().expect("an id");
         let status = scene.expect(0, &["status", run]).await;
-        assert!(status.contains("cluster, required: has every record"), "{status}");
+        assert!(status.contains("cluster, required: up to date"), "{status}");
     }
     // Here another one is named; over there the old one vouches until somebody gets there.
     on_other(3, &["resume", "--mirror", "one"]).await;

@@ -217,11 +217,12 @@ fn the_hosts_are_looked_at_while_the_api_is_away() {
         let stage = stage();
         begin(&stage, Arc::new(|_, _| ())).await.expect("the stage works");
         let said = stage.said();
-        let looks: Vec<&String> = said.iter().filter(|text| text.starts_with("the API server is away for")).collect();
+        let looks: Vec<&String> =
+            said.iter().filter(|text| text.starts_with("the API server has been unreachable for")).collect();
         assert!(
             looks.iter().any(|text| text.contains("of 5 hosts") && text.contains(" of 3 on 6443; not answering: ")),
             "{said:?}"
         );
-        assert!(looks.iter().any(|text| text.contains("of 5 hosts none answers from here")), "{said:?}");
+        assert!(looks.iter().any(|text| text.contains("none of 5 hosts answers")), "{said:?}");
     });
 }

@@ -60,7 +60,7 @@ async fn cancel(stage: &Stage, what: &str) -> Option<Place> {
         return Some(Place::Told);
     }
     assert!(on_record > 0, "{what}: nodes are to boot, and health checks go on: {error}");
-    assert!(error.contains("`windlass adopt-procedure sdn-to-ovn` goes on"), "{what}: {error}");
+    assert!(error.contains("To continue: windlass adopt-procedure sdn-to-ovn"), "{what}: {error}");
     assert!(held.contains_key("network-migration"), "{what}: {held:?}");
     Some(Place::Switched)
 }

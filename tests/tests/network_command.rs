@@ -190,7 +190,7 @@ async fn a_worker_that_comes_while_the_api_is_away_says_so_and_waits() -> Result
     let mut second = place.worker()?.spawn()?;
     let mut said = BufReader::new(second.stderr.take().context("stderr is piped")?).lines();
     let first_line = tokio::time::timeout(LONGEST, said.next_line()).await??.context("it says nothing")?;
-    ensure!(first_line.contains("cannot be reached") && first_line.contains("hosts were told to reboot"), "{first_line}");
+    ensure!(first_line.contains("cannot be reached") && first_line.contains("hosts are rebooting"), "{first_line}");
     place.sim.service().cut_off(false);
     while said.next_line().await?.is_some() {}
     second.wait().await?;
@@ -213,9 +213,9 @@ async fn what_a_cancelled_migration_leaves_is_given_back_by_the_one_that_adopts_
     };
     ensure!(paused() > 0, "health checks would replace nodes that boot");
     let left = place.expect(0, &["leftovers"]).await?;
-    ensure!(left.contains("machine-health-check/") && left.contains("network-migration"), "{left}");
+    ensure!(left.contains("machine health check ") && left.contains("the migration of the network"), "{left}");
     place.expect(0, &["adopt-procedure", "sdn-to-ovn", "--yes"]).await?;
     let left = place.expect(0, &["leftovers"]).await?;
-    ensure!(left.contains("nothing is out") && paused() == 0, "{} checks are paused: {left}", paused());
+    ensure!(left.contains("no temporary changes are left") && paused() == 0, "{} checks are paused: {left}", paused());
     place.judge()
 }

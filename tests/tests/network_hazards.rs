@@ -26,11 +26,11 @@ enum Comes {
 use Comes::{Asks, AsksLate, Parks, Passes, Refused, Told};
 
 const TABLE: &[(u8, Comes)] = &[
-    (36, Refused("a live migration is asked for")),
-    (37, AsksLate("retry-prepared", &["somebody took the migration to OVN-Kubernetes back"])),
-    (38, Refused("pool worker is paused: its nodes would never be prepared")),
-    (39, Passes("0 of 5 multus pods are new")),
-    (40, Passes("the API server is away for 3")),
+    (36, Refused("a live migration was requested")),
+    (37, AsksLate("retry-prepared", &["the migration to OVN-Kubernetes was withdrawn"])),
+    (38, Refused("pool worker is paused: its nodes would not be prepared")),
+    (39, Passes("0 of 5 multus pods are updated")),
+    (40, Passes("the API server has been unreachable for 3")),
     (41, Passes("pool worker is moving")),
     (42, Asks("delete-host-policies", "bond0-static: it configures bond0")),
     (
@@ -49,14 +49,14 @@ const TABLE: &[(u8, Comes)] = &[
         AsksLate(
             "egress-differs",
             &[
-                "mail has no egress IP any more; it had 10.0.200.3",
-                "mail has no egress firewall any more; it had: Allow smtp.example.com, Allow imap.example.com, Deny 0.0.0.0/0",
+                "mail no longer has an egress IP; it had 10.0.200.3",
+                "mail no longer has an egress firewall; it had: Allow smtp.example.com, Allow imap.example.com, Deny 0.0.0.0/0",
             ],
         ),
     ),
     (47, AsksLate("retry-delete-", &["ERROR"])),
     (48, Passes("33 operators and 5 nodes are healthy")),
-    (49, Told("153 nodes: the vendor asks to be told")),
+    (49, Told("153 nodes: the vendor asks to be contacted")),
 ];
 
 async fn wrong(number: u8, comes: &Comes) -> Option<String> {

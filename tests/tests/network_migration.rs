@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use chrono::{TimeDelta, Timelike as _};
+use chrono::{Datelike as _, TimeDelta, Timelike as _, Weekday};
 use serde_json::{Value, json};
 use windlass_engine::control::What;
 use windlass_engine::journal::MemoryJournal;
@@ -99,9 +99,9 @@ fn a_migration_that_somebody_else_asked_for_is_taken_back_once_a_person_agrees()
     });
 }
 
-/// The window opens on Saturday night; the nodes are prepared on Monday.
+/// The run starts on Monday; the window opens on Saturday night.
 #[test]
-fn the_network_is_switched_in_a_window_that_the_outage_fits() {
+fn nodes_are_prepared_and_the_network_is_switched_in_a_window() {
     on_paused_time(async {
         let Proof { workflow, mut input, approvals, shape, .. } = proof();
         input["windows"] = json!({"zone": "Europe/Berlin", "slots": [{"days": ["sat"], "from": "22:00", "until": "06:00"}]});
@@ -111,7 +111,8 @@ fn the_network_is_switched_in_a_window_that_the_outage_fits() {
         let records = stage.sim.audit().records();
         let at = |part: &str| records.iter().find(|record| record.path.contains(part)).expect("it was written").at;
         let (prepared, switched) = (at("operator.openshift.io/v1/networks"), at("config.openshift.io/v1/networks"));
-        assert!(switched - prepared > TimeDelta::days(4), "prepared at {prepared}, switched at {switched}");
+        let opens = prepared.date_naive().weekday() == Weekday::Sat && prepared.hour() >= 21;
+        assert!(opens && prepared < switched, "prepared at {prepared}, switched at {switched}");
         // 22 o'clock in Berlin is 21 in the winter's UTC; the outage takes 90 minutes in nine of ten cases.
         assert!(switched.hour() >= 21 || switched.hour() < 4, "switched at {switched}");
         migrated(&stage);
@@ -135,7 +136,7 @@ fn packets_that_do_not_fit_one_host_stop_the_migration_before_anything_changes()
         let stage = Stage::new(workflow, shape, Scenario::default());
         stage.start(&input, &approvals, None, None).await.expect("the stage works");
         let Ending::Failed(why) = stage.ending() else { panic!("{:?}", stage.ending()) };
-        assert!(why.contains("an MTU of 8800 does not fit worker-1") && why.contains("--mtu 8799"), "{why}");
+        assert!(why.contains("an MTU of 8800 is too large for worker-1") && why.contains("--mtu 8799"), "{why}");
         assert_eq!(stage.effects(), Vec::<String>::new());
     });
 }

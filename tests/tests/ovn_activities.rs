@@ -163,18 +163,18 @@ async fn a_follower_goes(scene: &Scene) -> Result<()> {
     let kick = scene.kick(Database::Northbound, scene.follows(Database::Northbound).await?).await?;
     let kicked: ServerKicked = scene.run(kick.clone()).await?;
     ensure!(
-        kicked.evidence.contains("said \"started removal\"") && kicked.evidence.contains("is no member any more"),
+        kicked.evidence.contains("said \"started removal\"") && kicked.evidence.contains("is no longer a member"),
         "{kicked:?}"
     );
     scene.agree(&kick).await?;
     // A repeat finds it done and sends nothing.
     let again = scene.run(kick.clone()).await?;
-    ensure!(again.evidence.starts_with("it was out before anything was sent"), "{again:?}");
+    ensure!(again.evidence.starts_with("it was removed before anything was sent"), "{again:?}");
     let Probe::Happened { .. } = kick.probe(scene.cx()).await? else { bail!("the probe does not see it") };
     ensure!(scene.kicks()? == 1, "{:?}", scene.kube_ovn()?.kicks());
     // The southbound database is whole; that the sets differ now is seen all the same.
     let report = scene.check(scene.follows(Database::Southbound).await?).await?;
-    ensure!(report.blockers.iter().any(|line| line.contains("bring them in line first")), "{:?}", report.blockers);
+    ensure!(report.blockers.iter().any(|line| line.contains("make them match first")), "{:?}", report.blockers);
     Ok(())
 }
 
@@ -201,7 +201,7 @@ async fn nobody_goes_while_another_is_away(scene: &Scene) -> Result<()> {
     // The one that is away may go itself: by its address if it never told its id.
     let report = scene.check(other).await?;
     ensure!(report.blockers.is_empty(), "{:?}", report.blockers);
-    ensure!(report.warnings.iter().any(|line| line.contains("is taken out by its raft address")), "{:?}", report.warnings);
+    ensure!(report.warnings.iter().any(|line| line.contains("is removed by its raft address")), "{:?}", report.warnings);
     let away = scene.kick(Database::Northbound, other).await?;
     ensure!(away.id.is_none());
     scene.run(away.clone()).await?;
@@ -219,12 +219,12 @@ async fn a_lost_answer_is_found_by_the_probe(scene: &Scene) -> Result<()> {
     let error = scene.run(kick.clone()).await.err().context("the order went out")?;
     ensure!(error.kind == FailureKind::Unknown, "{error:?}");
     let Probe::DidNotHappen(seen) = kick.probe(scene.cx()).await? else { bail!("it happened") };
-    ensure!(seen.contains("is a member, and nothing is under way") && scene.kicks()? == 0, "{seen}");
+    ensure!(seen.contains("is a member, and no change is in progress") && scene.kicks()? == 0, "{seen}");
     scene.fault("reset_after")?;
     let error = scene.run(kick.clone()).await.err().context("its answer came")?;
     ensure!(error.kind == FailureKind::Unknown, "{error:?}");
     let Probe::Happened { evidence, .. } = kick.probe(scene.cx()).await? else { bail!("it did not happen") };
-    ensure!(evidence.contains("is no member any more") && scene.kicks()? == 1, "{evidence}");
+    ensure!(evidence.contains("is no longer a member") && scene.kicks()? == 1, "{evidence}");
     scene.agree(&kick).await?;
     Ok(())
 }
@@ -238,7 +238,7 @@ async fn one_that_left_by_itself_is_out(scene: &Scene) -> Result<()> {
     ensure!(left.code == 0, "{left:?}");
     scene.agree(&kick).await?;
     let kicked = scene.run(kick).await?;
-    ensure!(kicked.evidence.starts_with("it was out before anything was sent"), "{kicked:?}");
+    ensure!(kicked.evidence.starts_with("it was removed before anything was sent"), "{kicked:?}");
     let kicks = scene.kube_ovn()?.kicks();
     ensure!(kicks.len() == 1 && kicks[0].server.is_empty(), "{kicks:?}");
     Ok(())
@@ -266,11 +266,11 @@ async fn a_removal_whose_leader_ends_is_told_by_what_is_so(scene: &Scene) -> Res
     let lists_it = central.databases[0].voters().any(|server| server.id == kick.id);
     match kick.probe(scene.cx()).await? {
         Probe::DidNotHappen(seen) => {
-            ensure!(lists_it && seen.contains("is a member, and nothing is under way"), "{seen}");
+            ensure!(lists_it && seen.contains("is a member, and no change is in progress"), "{seen}");
             scene.run(kick.clone()).await?;
         }
         Probe::Happened { evidence, .. } => {
-            ensure!(!lists_it && kube_ovn.model().is_none() && evidence.contains("is no member any more"), "{evidence}");
+            ensure!(!lists_it && kube_ovn.model().is_none() && evidence.contains("is no longer a member"), "{evidence}");
         }
         Probe::CannotTell(seen) => bail!("it can't tell: {seen}"),
     }
@@ -299,7 +299,7 @@ async fn one_that_founded_its_own_cluster_stops_the_wait(scene: &Scene) -> Resul
     let wait = AwaitMembers { database: Database::Northbound, cluster, members: before.node_ips };
     let error = scene.run(wait).await.err().context("they agree")?;
     ensure!((error.kind, error.code.as_str()) == (FailureKind::Permanent, "foreign-cluster"), "{error:?}");
-    ensure!(error.message.contains("it founded one of its own"), "{error}");
+    ensure!(error.message.contains("it created its own"), "{error}");
     Ok(())
 }
 

@@ -71,7 +71,7 @@ fn a_member_whose_node_is_gone_goes_by_its_address() {
             stage.start(&input, &[], None, None).await.expect("the stage works");
             assert_eq!(stage.ending(), Ending::AtGates(vec!["kick-172.18.0.5".to_owned()]), "{}", stage.last_failure());
             let asked = stage.question("kick-172.18.0.5");
-            assert!(asked.starts_with("Take 172.18.0.5 (its node is gone) out of ovn-central? It is server "), "{asked}");
+            assert!(asked.starts_with("Remove 172.18.0.5 (its node is gone) from ovn-central?\nIt is server "), "{asked}");
             stage.approve("kick-172.18.0.5").await.expect("an open gate");
             assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
             whole(&stage).await;
@@ -79,7 +79,7 @@ fn a_member_whose_node_is_gone_goes_by_its_address() {
                 let Event::RunCompleted { output } = record.event else { return None };
                 Some(output.to_string())
             });
-            let left = "172.18.0.5 is no node any more: what lies in /etc/origin/ovn on its disk was left there";
+            let left = "172.18.0.5 is no longer a node: the files in /etc/origin/ovn on its disk were left there";
             assert!(result.as_ref().is_some_and(|result| result.contains(left)), "{result:?}");
         });
     }
@@ -168,7 +168,7 @@ fn a_member_is_changed_in_its_window_and_as_it_was_planned() {
         let stage = stage("ovn-central-replace", Scenario { world: vec![gone], ..Scenario::default() });
         start(&stage).await;
         let Ending::Failed(said) = stage.ending() else { panic!("{:?}", stage.ending()) };
-        assert!(said.contains("does not let us take 172.18.0.5 out"), "{said}");
+        assert!(said.contains("not safe to remove 172.18.0.5"), "{said}");
         assert_eq!((stage.changes(), held(&stage)), (Vec::new(), Vec::new()));
     });
     on_paused_time(async {
@@ -178,7 +178,7 @@ fn a_member_is_changed_in_its_window_and_as_it_was_planned() {
         pass(&stage, 1).await;
         let blockers = stage.blockers(&short).await.expect("a plan");
         assert!(
-            blockers.iter().any(|line| line.contains("exchange control-plane-2 for worker-0 in ovn-central")),
+            blockers.iter().any(|line| line.contains("replace control-plane-2 with worker-0 in ovn-central")),
             "{blockers:?}"
         );
     });

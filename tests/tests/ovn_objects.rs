@@ -68,7 +68,7 @@ async fn nothing_is_done_to_members_that_are_needed() -> Result<()> {
     let pod = RemoveCentralPod { node: "control-plane-2".into(), address: ips(&[5])[0] };
     let refused = scene.attempt(2, &pod).await.unwrap_err();
     assert_eq!((refused.kind, refused.code.as_str()), (FailureKind::Transient, "quorum-guard"));
-    assert!(refused.message.contains("is a member: it must be taken out first"), "{refused}");
+    assert!(refused.message.contains("is a member: it must be removed first"), "{refused}");
 
     scene.kube_ovn().suspend("control-plane-1", true);
     tokio::time::sleep(Duration::from_secs(30)).await;
@@ -84,7 +84,7 @@ async fn nothing_is_done_to_members_that_are_needed() -> Result<()> {
     tokio::time::sleep(Duration::from_secs(30)).await;
     let other = SetCentralMembers { node_ips: ips(&[3, 4]), was: ips(&[3, 4]) };
     let refused = scene.attempt(4, &other).await.unwrap_err();
-    assert!(refused.message.contains("somebody else changed it"), "{refused}");
+    assert!(refused.message.contains("someone else changed it"), "{refused}");
     Ok(())
 }
 

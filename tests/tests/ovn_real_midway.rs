@@ -49,7 +49,7 @@ const AFTER_THE_FIRST_KICK: Moment = Moment { step: "await-ovn-members", kicks: 
 const BEFORE_THE_POD_GOES: Moment = Moment { step: "remove-central-pod", kicks: 2 };
 const BEFORE_THE_PATCH: Moment = Moment { step: "set-central-members", kicks: 2 };
 
-const NOBODY_LEADS: &str = "nobody has led the northbound database";
+const NOBODY_LEADS: &str = "the northbound database has had no leader";
 const SILENT: &str = "does not answer";
 
 /// Strikes a member at a moment.
@@ -163,18 +163,18 @@ const CASES: [Case; 5] = [
         struck(AFTER_THE_FIRST_KICK, Blow::Kill, "control-plane-1", (NOBODY_LEADS, SILENT)).boxed_local()
     }),
     ("the leader is killed before the pod goes", || {
-        let words = ("the quorum guard does not let us delete the pod", SILENT);
+        let words = ("it is not safe to delete the pod", SILENT);
         struck(BEFORE_THE_POD_GOES, Blow::Kill, "control-plane-0", words).boxed_local()
     }),
     ("the leader is killed before the patch", || {
-        let words = ("the quorum guard does not let us restart the members", SILENT);
+        let words = ("it is not safe to restart the members", SILENT);
         struck(BEFORE_THE_PATCH, Blow::Kill, "control-plane-0", words).boxed_local()
     }),
     ("a follower hangs after the first kick", || {
         struck(AFTER_THE_FIRST_KICK, Blow::Hang, "control-plane-1", (NOBODY_LEADS, SILENT)).boxed_local()
     }),
     ("a follower is cut off after the first kick", || {
-        struck(AFTER_THE_FIRST_KICK, Blow::CutOff, "control-plane-1", (NOBODY_LEADS, "has lost touch")).boxed_local()
+        struck(AFTER_THE_FIRST_KICK, Blow::CutOff, "control-plane-1", (NOBODY_LEADS, "has lost its connection")).boxed_local()
     }),
 ];
 

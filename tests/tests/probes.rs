@@ -87,11 +87,11 @@ fn certificate(kubeconfig: &Path) -> Vec<u8> {
 async fn alerts_are_asked_for_with_the_token_and_over_a_connection_that_is_vouched_for() {
     let rig = Rig::new(json!([{"name": "TargetDown", "severity": "critical"}, {"name": "Slow", "severity": "warning"}])).await;
     let well = rig.ask(rig.prometheus(Some("token"), Some("ca.pem"))).await;
-    assert_eq!(well, Ok("alerts: no critical alert fires but those that may: TargetDown".to_owned()));
+    assert_eq!(well, Ok("alerts: no critical alert is firing except those allowed: TargetDown".to_owned()));
     let check = async |token: Option<&str>, ca: Option<&str>, expect: &str| {
         let (kind, message) = rig.ask(rig.prometheus(token, ca)).await.expect_err("a refusal");
         assert_eq!(kind, FailureKind::Transient, "{message}");
-        assert!(message.contains("does not tell") && message.contains(expect), "{message}");
+        assert!(message.contains("alerts: can't be read from ") && message.contains(expect), "{message}");
         assert!(!message.contains(TOKEN) && !message.contains("stale"), "{message}");
     };
     check(Some("token"), None, "certificate").await;
@@ -118,7 +118,7 @@ async fn each_probe_that_is_not_well_is_named() {
     let probes = HealthProbes { http, commands, ..rig.prometheus(Some("token"), Some("ca.pem")) };
     let (kind, message) = rig.ask(probes).await.expect_err("not well");
     assert_eq!(kind, FailureKind::Permanent);
-    assert!(message.starts_with("alerts: ShopDown fires since "), "{message}");
+    assert!(message.starts_with("alerts: ShopDown has been firing since "), "{message}");
     // An address that nobody vouches for does not answer, as far as a probe is concerned.
     assert!(message.contains("/readyz: does not answer: ") && message.contains("certificate"), "{message}");
     assert!(message.ends_with("; command false: ended with exit status: 1"), "{message}");

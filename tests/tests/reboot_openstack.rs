@@ -270,9 +270,9 @@ fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
         stage.start(&input, &approvals, None, None).await.expect("the stage works");
         let Ending::Failed(why) = stage.ending() else { panic!("{:?}", stage.ending()) };
         for finding in [
-            "master-0 can't be told to reboot by OpenStack: cloud openstack does not have its server",
-            "master-1 can't be told to reboot by OpenStack: its spec.providerID names no server of OpenStack",
-            "worker-1 can't be told to reboot by OpenStack: its server is SHUTOFF",
+            "master-0 can't be rebooted by OpenStack: cloud openstack does not have its server",
+            "master-1 can't be rebooted by OpenStack: its spec.providerID is not an OpenStack server",
+            "worker-1 can't be rebooted by OpenStack: its server is SHUTOFF",
         ] {
             assert!(why.contains(finding), "{why}");
         }
@@ -280,7 +280,10 @@ fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
 
         let access = CloudAccess::application("http://openstack.sim/identity/v3", "nobody", Secret::new("wrong"));
         let found = Bench::new(&stage, Some(access)).await.attempt(&check).await.expect("it is looked at").blockers;
-        assert!(found.iter().any(|line| line.starts_with("master-0, master-2, worker-0, worker-1 can't be told")), "{found:?}");
+        assert!(
+            found.iter().any(|line| line.starts_with("master-0, master-2, worker-0, worker-1 can't be rebooted")),
+            "{found:?}"
+        );
     });
 }
 

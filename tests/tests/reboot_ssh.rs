@@ -136,10 +136,10 @@ async fn another_host_behind_the_address_is_left_alone() -> Result<()> {
     scene.sshd.set_boot(&address(second), &first.boot_id)?;
     let refused = scene.arm(first).await.unwrap_err();
     assert_eq!((refused.kind, refused.code.as_str()), (FailureKind::Permanent, "wrong-host"), "{refused}");
-    assert!(refused.message.contains(&format!("that is {}; nothing was touched", second.node)), "{refused}");
+    assert!(refused.message.contains(&format!("that is {}; nothing was changed", second.node)), "{refused}");
     assert_eq!(scene.waiting()?, 0);
     let [found] = scene.logins().await?.try_into().ok().context("one cause")?;
-    assert!(found.starts_with(&format!("{}, {} can't be told", first.node, second.node)), "{found}");
+    assert!(found.starts_with(&format!("{}, {} can't be rebooted", first.node, second.node)), "{found}");
     assert!(found.contains("another host answers at its address"), "{found}");
     Ok(())
 }
@@ -153,11 +153,11 @@ async fn every_host_that_lets_nobody_in_is_named_before_anything_changes() -> Re
     scene.sshd.spoil(&address(&scene.boots[0]), Spoiled::AsksForPassword)?;
     let found = scene.logins().await?;
     let says = |boot: &Boot, what: &str| found.iter().any(|line| line.starts_with(boot.node.as_str()) && line.contains(what));
-    assert!(says(&scene.boots[0], "can't be told to reboot over ssh by core: sudo: a password is required"), "{found:?}");
-    assert!(says(&scene.boots[4], "can't be told to reboot over ssh by core: Permission denied (publickey"), "{found:?}");
+    assert!(says(&scene.boots[0], "can't be rebooted over ssh as core: sudo: a password is required"), "{found:?}");
+    assert!(says(&scene.boots[4], "can't be rebooted over ssh as core: Permission denied (publickey"), "{found:?}");
     assert_eq!(found.len(), 2);
     let refused = scene.arm(&scene.boots[4]).await.unwrap_err();
-    assert!(refused.message.contains("must get in without asking"), "{refused}");
+    assert!(refused.message.contains("must log in without a prompt"), "{refused}");
     assert_eq!(scene.waiting()?, 0);
     Ok(())
 }

@@ -101,6 +101,7 @@ fn steps_from_the_first(plan: &Value) -> Vec<Value> {
     let first = at(steps.first().expect("a plan has steps"));
     for step in &mut steps {
         step["expected_at"] = json!(at(step) - first);
+        step["expected_at_utc"] = json!(null);
     }
     steps
 }
@@ -150,7 +151,7 @@ async fn a_large_cluster_is_rehearsed_from_its_snapshot() -> Result<()> {
     let rebooted = report["reboots"].as_object().context("reboots by node")?;
     let nodes: Vec<String> = real.sim.reboot_counts().into_keys().collect();
     assert_eq!(rebooted.keys().cloned().collect::<Vec<_>>(), nodes);
-    assert!(talk.contains("note: the update service's answers are made up"), "{talk}");
+    assert!(talk.contains("note: the update graph is not in the snapshot"), "{talk}");
     Ok(())
 }
 
@@ -198,7 +199,7 @@ async fn a_snapshot_taken_during_an_update_starts_with_the_update_completed() ->
         version["status"]["history"][0]["state"] = json!("Partial");
         version["spec"]["overrides"] = json!([{ "kind": "Deployment", "name": "x", "namespace": "y", "unmanaged": false }]);
     }
-    assert!(taken.notes().iter().any(|note| note.contains("starts with 4.17.11 in place")), "{:?}", taken.notes());
+    assert!(taken.notes().iter().any(|note| note.contains("starts with 4.17.11 installed")), "{:?}", taken.notes());
     let sim = Sim::start(taken.shape(7), Scenario::calm(), SimClock::new(Utc::now(), 1.0))?;
     let version = sim.store().get(&CLUSTERVERSIONS, None, "version").context("the version")?;
     assert_eq!(version["status"]["observedGeneration"], version["metadata"]["generation"]);
@@ -243,24 +244,24 @@ async fn a_file_that_is_no_snapshot_is_refused_with_the_place() -> Result<()> {
     };
     check("apiVersion: v1\nkind: List\nitems: []\n", &["unknown field", "apiVersion", "windlass snapshot > FILE"]);
     check("windlass: cluster-snapshot\nobjects: [}\n", &["line 2"]);
-    check(&edited(&|v| v["windlass"] = json!("cluster")), &["where \"cluster-snapshot\" belongs"]);
-    check(&edited(&|v| v["format"] = json!(7)), &["it has format 7, and this windlass reads format 1"]);
+    check(&edited(&|v| v["windlass"] = json!("cluster")), &["not \"cluster-snapshot\""]);
+    check(&edited(&|v| v["format"] = json!(7)), &["it has format 7, but this windlass supports format 1"]);
     check(
         &edited(&|v| drop(v["objects"][3]["metadata"].as_object_mut().map(|m| m.remove("name")))),
         &["objects[3]", "metadata.name"],
     );
-    check(&edited(&|v| v["objects"][2]["spec"] = json!([])), &["objects[2]", "spec is no mapping"]);
-    check(&edited(&|v| v["objects"][2] = v["objects"][1].clone()), &["objects[2] is objects[1] again: ClusterOperator"]);
+    check(&edited(&|v| v["objects"][2]["spec"] = json!([])), &["objects[2]", "spec is not a mapping"]);
+    check(&edited(&|v| v["objects"][2] = v["objects"][1].clone()), &["objects[2] is a duplicate of objects[1]: ClusterOperator"]);
     check(&edited(&|v| v["objects"][0]["status"]["desired"]["version"] = json!("latest")), &["status.desired.version", "latest"]);
     // Each of these was once a panic or a cluster without an end further on.
     let endless = edited(&|v| v["objects"][0]["status"]["desired"]["version"] = json!("4.18446744073709551615.0"));
-    check(&endless, &["status.desired.version", "no release"]);
-    check(&edited(&|v| v["taken"] = json!("-262143-01-01T00:00:00Z")), &["it was taken -262143-01-01", "no such cluster"]);
-    check(&edited(&|v| v["objects"][2]["spec"]["replicas"] = json!(u64::MAX)), &["replicas, and at most 500000 are made"]);
+    check(&endless, &["status.desired.version", "not a release"]);
+    check(&edited(&|v| v["taken"] = json!("-262143-01-01T00:00:00Z")), &["it can't have been taken at -262143-01-01"]);
+    check(&edited(&|v| v["objects"][2]["spec"]["replicas"] = json!(u64::MAX)), &["replicas, over the limit of 500000"]);
     let without = |kind: &'static str| edited(&|v| v["objects"].as_array_mut().expect("a list").retain(|o| o["kind"] != kind));
     check(&without("ClusterVersion"), &["it has no ClusterVersion"]);
     check(&without("MachineConfigPool"), &["it has no MachineConfigPool master"]);
-    check(&without("Node"), &["none of its nodes is in the pool master"]);
+    check(&without("Node"), &["its pool master has no nodes"]);
     let zero = Snapshot::load(Path::new("/dev/zero")).map(|_| ()).expect_err("a file without an end is refused");
     assert!(zero.to_string().contains("more than 268435456 bytes"), "{zero}");
     assert!(Snapshot::load(Path::new("no-such-file")).is_err_and(|e| e.to_string().contains("no-such-file: check the path")));

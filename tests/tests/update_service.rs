@@ -133,7 +133,7 @@ async fn a_service_of_the_clusters_own_is_trusted_and_reached_through_the_proxy(
     let (port, certificate) = service(rig.sim.update_document("eus-4.18")).await;
     rig.ask_at(&format!("https://me:secret@localhost:{port}/graph")).await;
     let refused = rig.resolve().await.expect_err("nobody vouches for it").message;
-    let address = format!("the update service https://localhost:{port}/graph can't be asked from here: ");
+    let address = format!("the update service https://localhost:{port}/graph can't be reached from here: ");
     assert!(refused.starts_with(&address) && refused.contains("certificate"), "{refused}");
     assert!(refused.contains("`oc adm upgrade channel eus-4.18`") && refused.contains("--graph FILE"), "{refused}");
 

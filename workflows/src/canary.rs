@@ -7,16 +7,16 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use windlass_activities::NodeName;
 use windlass_activities::canary::{
-    AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered, CanarySpec, ChooseWaves, CordonNode,
+    AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered, CanarySpec, ChooseWaves, CordonNode,
     CreateWavePool, DeleteWavePool, DrainNode, LabelWave, NodeUncordoned, OnFailure, ReadWave, UncordonNode, UnlabelWave, Wave,
     WaveState,
 };
 use windlass_activities::health::ProbeHealth;
 use windlass_engine::{Gate, WorkflowContext, WorkflowError, WorkflowResult};
 
-use crate::hold_still::Held;
-use crate::insist::insist;
-use crate::patience::PATIENT;
+use crate::limits::WAIT_RETRIES;
+use crate::retry_or_ask::retry_or_ask;
+use crate::temporary_changes::TemporaryChanges;
 
 /// A trial of canary waves without an update.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -34,35 +34,44 @@ pub struct DrillReport {
 
 /// Forms the waves, watches each, and gives their nodes back; nothing reboots.
 pub async fn canary_drill(ctx: WorkflowContext, input: CanaryDrill) -> WorkflowResult<DrillReport> {
-    let mut held = Held::default();
-    let outcome = drill(&ctx, &input.spec, &mut held).await;
-    held.end(&ctx, outcome).await
+    let mut changes = TemporaryChanges::default();
+    let outcome = drill(&ctx, &input.spec, &mut changes).await;
+    changes.end(&ctx, outcome).await
 }
 
-async fn drill(ctx: &WorkflowContext, spec: &CanarySpec, held: &mut Held) -> WorkflowResult<DrillReport> {
-    let waves = form(ctx, spec, held).await?;
+async fn drill(ctx: &WorkflowContext, spec: &CanarySpec, changes: &mut TemporaryChanges) -> WorkflowResult<DrillReport> {
+    let waves = form(ctx, spec, changes).await?;
     for wave in &waves {
         prove(ctx, wave, spec).await?;
     }
-    dissolve(ctx, spec, &waves, held).await?;
+    dissolve(ctx, &waves, changes).await?;
     Ok(DrillReport { waves })
 }
 
 /// Moves the nodes of each wave into a pool of their own, without a reboot. Every pool must be at rest.
-pub(crate) async fn form(ctx: &WorkflowContext, spec: &CanarySpec, held: &mut Held) -> WorkflowResult<Vec<Wave>> {
+pub(crate) async fn form(ctx: &WorkflowContext, spec: &CanarySpec, changes: &mut TemporaryChanges) -> WorkflowResult<Vec<Wave>> {
     ctx.status("forming the canary waves");
     let chosen = ctx.run(ChooseWaves { spec: spec.clone() }).await?;
     // All of the pools first: one that renders differently is known before a single node has moved.
     for wave in &chosen.waves {
-        held.hold_wave(ctx, wave)?;
+        changes.hold_wave(ctx, wave)?;
         ctx.run(CreateWavePool { wave: wave.clone() }).await?;
-        ctx.run(AwaitWaveRendered { wave: wave.clone() }).timeout(RENDER_LIMIT).retry(PATIENT).await?;
+        ctx.run(AwaitWaveRendered { wave: wave.clone() }).timeout(RENDER_LIMIT).retry(WAIT_RETRIES).await?;
     }
     for wave in &chosen.waves {
         ctx.run(LabelWave { wave: wave.clone() }).await?;
-        ctx.run(AwaitWaveFormed { wave: wave.clone() }).timeout(MOVE_LIMIT).retry(PATIENT).await?;
+        ctx.run(AwaitWaveFormed { wave: wave.clone() }).timeout(MOVE_LIMIT).retry(WAIT_RETRIES).await?;
     }
     Ok(chosen.waves)
+}
+
+/// Takes over the waves that an earlier run left, so that their nodes go back in the end.
+pub(crate) async fn take_over(ctx: &WorkflowContext, waves: &[Wave], changes: &mut TemporaryChanges) -> WorkflowResult<()> {
+    for wave in waves {
+        changes.hold_wave(ctx, wave)?;
+        ctx.run(AdoptWave { wave: wave.clone() }).await?;
+    }
+    Ok(())
 }
 
 /// Watches a wave whose pool was rolled out; if it fails, does what was wished for that case and asks a person.
@@ -71,43 +80,44 @@ pub(crate) async fn prove(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec)
         Err(WorkflowError::Activity { summary, error }) => format!("{summary}: {error}"),
         outcome => return outcome,
     };
-    ctx.status(format!("wave {} failed: {why}", wave.name));
+    ctx.status(format!("canary wave {} failed: {why}", wave.name));
     let (cordoned, told) = match spec.on_failure {
         OnFailure::Hold => (Vec::new(), String::new()),
         OnFailure::Drain => empty(ctx, wave).await?,
     };
     let question = format!(
-        "Wave {} failed: {why}\n{told}The other pools stay as they are. Approve to go on with the update all the same; reject to stop here.",
+        "Canary wave {} failed: {why}\n{told}The other pools are unchanged. Approve to continue anyway. Rejecting ends the run; \
+         pools that are paused stay paused.",
         wave.name
     );
     let error = match ctx.gate(Gate::new(canary_gate(&wave.name), question)).await {
         Ok(_) => return refill(ctx, cordoned).await,
         Err(WorkflowError::Rejected { by, reason, .. }) => {
             let reason = reason.map(|reason| format!(" ({reason})")).unwrap_or_default();
-            format!("{by} stopped the update after wave {} had failed{reason}: {why}", wave.name)
+            format!("{by} stopped the run after canary wave {} failed{reason}: {why}", wave.name)
         }
         Err(WorkflowError::Cancelled) if !cordoned.is_empty() => "cancelled".to_owned(),
         Err(other) => return Err(other),
     };
     // Nodes that failed get no pods back by the way: a person decides when they are well again.
-    Err(WorkflowError::Failed(if cordoned.is_empty() { error } else { format!("{error}; {}", still_cordoned(&cordoned)) }))
+    Err(WorkflowError::Failed(if cordoned.is_empty() { error } else { format!("{error}\n{}", still_cordoned(&cordoned)) }))
 }
 
 /// The probes at once, since a wave that is broken should not be watched for half an hour; and again after the soak.
 async fn watch(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
     look(ctx, wave, spec, "right after its rollout").await?;
-    ctx.status(format!("wave {}: watched for {} min", wave.name, spec.soak_minutes));
+    ctx.status(format!("canary wave {}: watching it for {} min", wave.name, spec.soak_minutes));
     let soak = ctx.sleep(Duration::from_secs(60 * u64::from(spec.soak_minutes)));
-    soak.because(format!("wave {} to have been watched long enough", wave.name)).await?;
+    soak.because(format!("the soak of canary wave {} to end", wave.name)).await?;
     look(ctx, wave, spec, "after its soak").await
 }
 
 async fn look(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec, when: &str) -> WorkflowResult<()> {
     let health = AwaitWaveHealthy { wave: wave.clone(), limit_minutes: SETTLE_MINUTES };
-    ctx.run(health).timeout(HEALTH_LIMIT).retry(PATIENT).await?;
+    ctx.run(health).timeout(HEALTH_LIMIT).retry(WAIT_RETRIES).await?;
     if !spec.probes.is_empty() {
         let probe = ProbeHealth { probes: spec.probes.clone(), label: format!("wave {} {when}", wave.name) };
-        ctx.run(probe).timeout(PROBE_LIMIT).retry(PATIENT).await?;
+        ctx.run(probe).timeout(PROBE_LIMIT).retry(WAIT_RETRIES).await?;
     }
     Ok(())
 }
@@ -124,13 +134,13 @@ async fn empty(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<(Vec<NodeNa
             cordoned.push(name);
         } else {
             ctx.give_back(cordon_key(&name));
-            told.push(format!("node {name} was cordoned by somebody else already"));
+            told.push(format!("node {name} was already cordoned"));
         }
     }
     for node in &cordoned {
         let drain = DrainNode { node: node.clone(), limit_minutes: DRAIN_MINUTES };
-        let drained = ctx.run(drain).timeout(DRAIN_LIMIT).retry(PATIENT).await?;
-        told.push(format!("node {node} is cordoned, {} pods evicted", drained.evicted));
+        let drained = ctx.run(drain).timeout(DRAIN_LIMIT).retry(WAIT_RETRIES).await?;
+        told.push(format!("node {node} is cordoned and {} pods were evicted", drained.evicted));
         told.extend(drained.left);
     }
     told.push(String::new());
@@ -148,12 +158,12 @@ async fn refill(ctx: &WorkflowContext, cordoned: Vec<NodeName>) -> WorkflowResul
 }
 
 /// Moves the nodes of each wave back into the pool that they came from, and deletes the empty pools.
-pub(crate) async fn dissolve(ctx: &WorkflowContext, spec: &CanarySpec, waves: &[Wave], held: &mut Held) -> WorkflowResult<()> {
-    ctx.status(format!("moving the canary waves back into pool {}", spec.pool));
+pub(crate) async fn dissolve(ctx: &WorkflowContext, waves: &[Wave], changes: &mut TemporaryChanges) -> WorkflowResult<()> {
     for wave in waves {
-        let state = insist(ctx, &format!("dissolve-{}", wave.name), |_| settled(ctx, wave)).await?;
+        ctx.status(format!("moving canary wave {} back into pool {}", wave.name, wave.source));
+        let state = retry_or_ask(ctx, &format!("dissolve-{}", wave.name), |_| settled(ctx, wave)).await?;
         give_wave_back(ctx, state).await?;
-        held.wave_given_back(ctx, &wave.pool);
+        changes.wave_given_back(ctx, &wave.pool);
     }
     Ok(())
 }
@@ -178,11 +188,11 @@ pub(crate) async fn give_wave_back(ctx: &WorkflowContext, state: WaveState) -> W
     };
     ctx.run(UnlabelWave { wave: wave.clone() }).await?;
     if let Some(uid) = uid {
-        let back = ctx.run(AwaitWaveDissolved { wave: wave.clone() }).timeout(MOVE_LIMIT).retry(PATIENT).await?;
+        let back = ctx.run(AwaitWaveDissolved { wave: wave.clone() }).timeout(MOVE_LIMIT).retry(WAIT_RETRIES).await?;
         ctx.run(DeleteWavePool { pool: wave.pool.clone(), uid }).await?;
         if !back.rebooted.is_empty() {
             let nodes: Vec<&str> = back.rebooted.iter().map(NodeName::as_str).collect();
-            ctx.status(format!("wave {}: {} rebooted on the way back, against expectation", wave.name, nodes.join(", ")));
+            ctx.status(format!("canary wave {}: {} rebooted unexpectedly while moving back", wave.name, nodes.join(", ")));
         }
     }
     Ok(None)
@@ -198,13 +208,13 @@ fn cordon_key(node: &NodeName) -> String {
 }
 
 fn cordon_text(node: &NodeName) -> String {
-    format!("node {node} is cordoned; by hand, once it is well: oc adm uncordon {node}")
+    format!("node {node} is cordoned. To uncordon it by hand, once it is healthy: oc adm uncordon {node}")
 }
 
 fn still_cordoned(nodes: &[NodeName]) -> String {
     let names: Vec<&str> = nodes.iter().map(NodeName::as_str).collect();
     let names = names.join(" ");
-    format!("still cordoned: {names}; once they are well: oc adm uncordon {names}")
+    format!("Still cordoned: {names}. Once they are healthy: oc adm uncordon {names}")
 }
 
 /// Rendering takes seconds; the operator may be busy with another pool.

@@ -44,7 +44,7 @@ pub struct ClusterReport {
 
 /// Updates the cluster to one release.
 pub async fn cluster_update(ctx: WorkflowContext, input: ClusterUpdate) -> WorkflowResult<ClusterReport> {
-    ctx.status("looking at the cluster before anything is changed");
+    ctx.status("checking the cluster before anything is changed");
     let found = ctx
         .run(ResolveTarget {
             channel: input.channel.clone(),
@@ -65,7 +65,7 @@ pub async fn cluster_update(ctx: WorkflowContext, input: ClusterUpdate) -> Workf
     };
     if let Some(planned) = input.planned.as_ref().filter(|planned| planned.release != target.release) {
         return Err(WorkflowError::Failed(format!(
-            "what the cluster offers has changed since the plan: planned {}, offered now {}; plan again",
+            "the release on offer has changed since the plan: planned {}, now {}. Nothing was changed; plan again",
             planned.release.title(),
             target.release.title()
         )));
@@ -73,32 +73,44 @@ pub async fn cluster_update(ctx: WorkflowContext, input: ClusterUpdate) -> Workf
     // A release that only a digest names is taken to be of the present minor until the cluster says otherwise.
     let known = if target.release.is_named() { &target.release } else { &target.from };
     let minor = Minor::of(&known.version);
-    let report = ctx
-        .run(Preflight {
-            hops: vec![minor],
-            releases: vec![target.release.clone()],
-            ..input.terms.preflight(minor, input.pause_days, ctx.now())
-        })
-        .await?;
+    // The control plane is there already if an earlier run ended with pools still paused.
+    let is_there = target.release == target.from;
+    let preflight = input.terms.preflight(minor, input.pause_days, ctx.now());
+    let longest_step = preflight.longest_step.clone().filter(|_| !is_there);
+    let report =
+        ctx.run(Preflight { hops: vec![minor], releases: vec![target.release.clone()], longest_step, ..preflight }).await?;
     report.refuse_blocked().map_err(|error| WorkflowError::Failed(format!("preflight: {error}")))?;
     if target.disconnected {
         let there = ctx.run(CheckDisconnected { release: target.release.clone() }).await?;
         if !there.findings.is_empty() {
             let lacks: Vec<String> =
                 there.findings.iter().map(|finding| format!("{}: {}", finding.what, finding.remedy)).collect();
-            return Err(WorkflowError::Failed(format!("the cluster lacks what the update needs: {}", lacks.join("; "))));
+            return Err(WorkflowError::Failed(format!(
+                "the cluster can't verify or fetch the release yet: {}",
+                lacks.join("; ")
+            )));
         }
     }
     // A release that only a digest names stands in no list of updates.
     let offered = target.release.is_named() && !target.disconnected;
-    let hops = [Hop { minor, release: Some(target.release.clone()) }];
+    let hop = Hop { minor, release: Some(target.release.clone()) };
     let update = Update {
         new_channel: input.channel.as_ref(),
         channel: target.channel.as_ref().filter(|_| offered),
         from: &target.from,
-        hops: &hops,
+        hops: if is_there { &[] } else { std::slice::from_ref(&hop) },
         terms: &input.terms,
+        again: again(&target.release),
     };
     let done = carry_out(&ctx, &update).await?;
     Ok(ClusterReport { from: target.from.clone(), through: done.through, pools: done.pools, evidence: done.evidence })
+}
+
+/// The command that continues an update of this kind.
+fn again(release: &Release) -> String {
+    if release.is_named() {
+        format!("windlass start cluster-update --to {}", release.version)
+    } else {
+        format!("windlass start cluster-update --to-image {}", release.image)
+    }
 }

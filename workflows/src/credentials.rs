@@ -10,16 +10,29 @@ use windlass_activities::credentials::{
 use windlass_activities::release::Release;
 use windlass_engine::{Gate, WorkflowContext, WorkflowResult};
 
-use crate::insist::insist;
-use crate::patience::PATIENT;
+use crate::limits::WAIT_RETRIES;
+use crate::retry_or_ask::retry_or_ask;
 
 /// Prepares the credentials for a hop: nothing where the cluster makes them itself or was prepared already; else what the commands
-/// can do is done, and a person is asked for the rest.
+/// can do is done, a person is asked for the rest, and the cluster is told.
 pub async fn prepare(ctx: &WorkflowContext, name: &str, release: &Release, spec: &CredentialsSpec) -> WorkflowResult<()> {
+    match agree(ctx, name, release, spec).await? {
+        Some(version) => declare(ctx, name, version).await,
+        None => Ok(()),
+    }
+}
+
+/// The part that changes nothing on the cluster; gives the version that it is to be told afterwards.
+pub(crate) async fn agree(
+    ctx: &WorkflowContext,
+    name: &str,
+    release: &Release,
+    spec: &CredentialsSpec,
+) -> WorkflowResult<Option<String>> {
     let state = ctx.run(ReadCredentials {}).await?;
     if !state.needs_preparation(release) {
         note_missing_root(ctx, &state);
-        return Ok(());
+        return Ok(None);
     }
     ctx.status(format!("{name}: preparing the cloud credentials"));
     let folders = spec.manifests_dir.as_deref().map(|dir| Folders::of(dir, name));
@@ -32,12 +45,17 @@ pub async fn prepare(ctx: &WorkflowContext, name: &str, release: &Release, spec:
         ctx.gate(Gate::new(credentials_gate(name), work.question())).await?;
         if let Some(folders) = folders.as_ref().filter(|_| found.requests.is_some()) {
             let check = folders.check(&state, true);
-            insist(ctx, &credentials_gate(name), |_| ctx.run(check.clone())).await?;
+            retry_or_ask(ctx, &credentials_gate(name), |_| ctx.run(check.clone())).await?;
         }
     }
-    ctx.run(SetUpgradeableTo { to: prepared_for(&state, release) }).await?;
-    let wait = |_| ctx.run(AwaitCredentialsUpgradeable {}).timeout(ACCEPT_LIMIT).retry(PATIENT);
-    insist(ctx, &format!("{}-accepted", credentials_gate(name)), wait).await.map(drop)
+    Ok(Some(prepared_for(&state, release)))
+}
+
+/// Tells the cluster that its credentials are prepared for a version, and waits until it accepts that.
+pub(crate) async fn declare(ctx: &WorkflowContext, name: &str, version: String) -> WorkflowResult<()> {
+    ctx.run(SetUpgradeableTo { to: version }).await?;
+    let wait = |_| ctx.run(AwaitCredentialsUpgradeable {}).timeout(ACCEPT_LIMIT).retry(WAIT_RETRIES);
+    retry_or_ask(ctx, &format!("{}-accepted", credentials_gate(name)), wait).await.map(drop)
 }
 
 /// The gate at which a person prepares credentials.
@@ -48,7 +66,7 @@ pub fn credentials_gate(name: &str) -> String {
 fn note_missing_root(ctx: &WorkflowContext, state: &CredentialsState) {
     if state.mode != CredentialsMode::Manual && !state.missing_secrets.is_empty() {
         let missing = state.missing_secrets.join(", ");
-        ctx.status(format!("root credentials {missing} are missing: operators of the next release may wait for them"));
+        ctx.status(format!("root credentials are missing: {missing}; operators of the next release may wait for them"));
     }
 }
 
@@ -67,7 +85,7 @@ async fn look(
 ) -> WorkflowResult<CredentialFiles> {
     if spec.use_commands {
         let cloud = cloud_of(state);
-        ctx.run(ExtractRequests { release: release.clone(), dir: folders.requests.clone(), cloud }).retry(PATIENT).await?;
+        ctx.run(ExtractRequests { release: release.clone(), dir: folders.requests.clone(), cloud }).retry(WAIT_RETRIES).await?;
     }
     let found = ctx.run(folders.check(state, false)).await?;
     let wanted = found.requests.is_some() && !found.nothing_to_do() && !found.without_file.is_empty();
@@ -119,9 +137,9 @@ struct Work<'a> {
 impl Work<'_> {
     fn question(&self) -> String {
         let title = self.release.title();
-        let how = if self.state.ccoctl { ", made with ccoctl" } else { "" };
+        let how = if self.state.ccoctl { ", created with ccoctl" } else { "" };
         let mut lines = vec![format!(
-            "The credentials of this cluster are kept by hand (platform {}{how}). Before {title}:",
+            "Prepare the cloud credentials for {title}: this cluster's are managed manually ({}{how}).",
             self.state.platform
         )];
         let commands = self.commands();
@@ -129,7 +147,7 @@ impl Work<'_> {
         lines.extend(self.findings());
         let to = prepared_for(self.state, self.release);
         lines.push(format!(
-            "Approve when this is done: the cluster is then told that it is prepared for {to}; reject to stop here."
+            "Approve once this is done: the run then marks the cluster as ready for {to}. Rejecting ends the run."
         ));
         lines.join("\n")
     }
@@ -153,7 +171,7 @@ impl Work<'_> {
             commands.push(format!("ccoctl {arguments} --credentials-requests-dir={requests} --output-dir={output}"));
         } else if !self.state.ccoctl {
             commands.push(format!(
-                "for each new or changed request in {requests} give the cloud account its permissions, and write its secret to \
+                "for each new or changed request in {requests}: grant the cloud account its permissions, and write its secret to \
                  {output}/manifests"
             ));
         }
@@ -174,9 +192,9 @@ impl Work<'_> {
     fn findings(&self) -> Vec<String> {
         let lists = [
             ("new or changed requests", &self.found.changed),
-            ("no manifest makes", &self.found.without_file),
+            ("without a manifest", &self.found.without_file),
             ("not on the cluster", &self.found.without_secret),
-            ("missing already now", &self.state.missing_secrets),
+            ("still missing", &self.state.missing_secrets),
         ];
         lists.iter().filter(|(_, list)| !list.is_empty()).map(|(what, list)| format!("- {what}: {}", list.join(", "))).collect()
     }

@@ -16,7 +16,7 @@ use crate::update::{Update, carry_out};
 pub struct EusUpdate {
     /// The channel that has the path: `eus-4.18`.
     pub channel: Channel,
-    /// The minor release to arrive at: `4.18`.
+    /// The target minor release: `4.18`.
     pub target: Minor,
     /// How many days the pools may stay paused; certificates must outlast them.
     pub pause_days: u32,
@@ -51,6 +51,7 @@ pub async fn eus_update(ctx: WorkflowContext, input: EusUpdate) -> WorkflowResul
         from: &path.from,
         hops: &path.hops,
         terms: &input.terms,
+        again: format!("windlass start eus-update --to {}", input.target),
     };
     let done = carry_out(&ctx, &update).await?;
     Ok(EusReport { from: path.from.clone(), through: done.through, pools: done.pools, evidence: done.evidence })
@@ -58,7 +59,7 @@ pub async fn eus_update(ctx: WorkflowContext, input: EusUpdate) -> WorkflowResul
 
 /// Looks at everything that would stop the update half way, before anything is changed.
 async fn look_before(ctx: &WorkflowContext, input: &EusUpdate) -> WorkflowResult<()> {
-    ctx.status("looking at the cluster before anything is changed");
+    ctx.status("checking the cluster before anything is changed");
     let mut look = input.terms.preflight(input.target, input.pause_days, ctx.now());
     if let Some(planned) = &input.planned
         && ctx.patched("preflight-of-releases")
@@ -85,7 +86,7 @@ async fn pin_releases(ctx: &WorkflowContext, input: &EusUpdate) -> WorkflowResul
         // The graph could be read for the plan; before each hop the cluster itself must offer its release.
         (Some(planned), found) if is_unread(planned, &found) && ctx.patched("plan-without-graph") => Ok(planned.clone()),
         (Some(planned), Ok(path)) => Err(WorkflowError::Failed(format!(
-            "the update graph has moved since the plan: planned {}, offered now {}; plan again",
+            "the update path has changed since the plan: planned {}, now {}. Nothing was changed; plan again",
             in_words(&planned.hops),
             in_words(&path.hops)
         ))),
@@ -105,6 +106,9 @@ fn is_unread(planned: &UpdatePath, found: &WorkflowResult<UpdatePath>) -> bool {
 }
 
 fn in_words(hops: &[Hop]) -> String {
+    if hops.is_empty() {
+        return "only the pools that are still paused".to_owned();
+    }
     let name = |hop: &Hop| hop.release.as_ref().map_or_else(|| hop.minor.to_string(), |release| release.version.to_string());
     hops.iter().map(name).collect::<Vec<_>>().join(" and ")
 }

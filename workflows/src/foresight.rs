@@ -72,6 +72,7 @@ const LOOKS: &[&str] = &[
     "check-servers",
     "check-tunnels",
     "choose-waves",
+    "find-left-waves",
     "find-window",
     "infer-network-step",
     "list-database-clients",
@@ -186,7 +187,7 @@ impl Teller<'_> {
 
     fn assumed(&self, asked: &Asked) -> Result<Json, ActivityError> {
         self.registry.foresee(&asked.activity, &asked.input).ok_or_else(|| {
-            let message = format!("nobody can foresee what comes of {:?}; this is a bug in windlass", asked.summary);
+            let message = format!("the result of {:?} can't be predicted; this is a bug in windlass", asked.summary);
             ActivityError::permanent("unforeseeable", message)
         })
     }

@@ -6,17 +6,20 @@
 pub mod canary;
 pub mod cluster_update;
 pub mod credentials;
+mod duration;
 pub mod eus_update;
 pub mod foresight;
-mod hold_still;
-mod insist;
 pub mod kuryr_to_ovn;
+mod limits;
 pub mod network_migration;
+pub mod outline;
 pub mod ovn_central;
-mod patience;
 mod plan;
 mod plan_file;
+mod planned_waits;
 pub mod planning;
+mod retry_or_ask;
+mod temporary_changes;
 mod terms;
 mod update;
 mod window;
@@ -28,6 +31,7 @@ use windlass_engine::Registry;
 
 pub use plan::{PlacedStep, Plan, PlannedStep};
 pub use plan_file::{PlanFile, PlanFileError};
+pub use temporary_changes::paused_pool;
 pub use terms::Terms;
 pub use window::{Override, WINDOW_SIGNAL};
 
@@ -60,14 +64,14 @@ pub const OVN_CENTRAL_REPLACE: &str = "ovn-central-replace";
 
 /// Every workflow with its revision and what it does in one line.
 pub const CATALOGUE: &[(&str, u32, &str)] = &[
-    (CLUSTER_UPDATE, 1, "to another release of the same minor, or to the next minor"),
-    (EUS_UPDATE, 2, "from one EUS release to the next, with one reboot of each worker"),
-    (KURYR_TO_OVN, 1, "the network goes from Kuryr to OVN-Kubernetes, and Kuryr's objects leave the cloud"),
-    (OVN_CENTRAL_ADD, 1, "a node joins Kube-OVN's ovn-central, in both databases"),
-    (OVN_CENTRAL_REMOVE, 1, "a node leaves Kube-OVN's ovn-central, in both databases"),
-    (OVN_CENTRAL_REPLACE, 1, "one node of Kube-OVN's ovn-central is exchanged for another"),
-    (OVN_TO_SDN, 1, "the network goes back from OVN-Kubernetes to OpenShift SDN"),
-    (SDN_TO_OVN, 1, "the network goes from OpenShift SDN to OVN-Kubernetes, with all nodes rebooted at once"),
+    (CLUSTER_UPDATE, 1, "update to another patch release, or to the next minor release"),
+    (EUS_UPDATE, 2, "update from one EUS release to the next, rebooting each worker once"),
+    (KURYR_TO_OVN, 1, "migrate the network from Kuryr to OVN-Kubernetes, and delete Kuryr's objects in the cloud"),
+    (OVN_CENTRAL_ADD, 1, "add a node to Kube-OVN's ovn-central, in both databases"),
+    (OVN_CENTRAL_REMOVE, 1, "remove a node from Kube-OVN's ovn-central, in both databases"),
+    (OVN_CENTRAL_REPLACE, 1, "replace a node of Kube-OVN's ovn-central"),
+    (OVN_TO_SDN, 1, "migrate the network back from OVN-Kubernetes to OpenShift SDN"),
+    (SDN_TO_OVN, 1, "migrate the network from OpenShift SDN to OVN-Kubernetes, rebooting all nodes at once"),
 ];
 
 /// Registers every workflow and the activities they use, which work on `cluster`.

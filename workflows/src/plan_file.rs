@@ -54,10 +54,10 @@ struct AnyFormat {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum PlanFileError {
     /// It is something else.
-    #[error("is no plan: {0}")]
+    #[error("is not a plan: {0}")]
     Foreign(String),
     /// Another windlass wrote it.
-    #[error("is a plan of format {0}, this build reads {FORMAT}")]
+    #[error("is a plan of format {0}, but this windlass supports format {FORMAT}")]
     OtherFormat(u64),
     /// Nobody vouches for it.
     #[error("is not signed")]
@@ -66,7 +66,7 @@ pub enum PlanFileError {
     #[error("was changed after it was signed")]
     Changed,
     /// Somebody vouches for it who is not trusted.
-    #[error("is signed by {by} with a key that is not yours: {key}")]
+    #[error("is signed by {by} with a key that you do not trust yet")]
     Stranger {
         /// Who, as they say.
         by: String,
@@ -74,10 +74,10 @@ pub enum PlanFileError {
         key: String,
     },
     /// What was signed does not agree with itself.
-    #[error("does not have the digest that it says, {0}")]
+    #[error("does not match its own digest, {0}")]
     OtherDigest(String),
     /// It was good for a while only.
-    #[error("was made at {made_at} and has expired at {expires_at}")]
+    #[error("was made at {made_at} and expired at {expires_at}")]
     Expired {
         /// When it was made.
         made_at: Timestamp,

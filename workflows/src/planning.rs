@@ -18,6 +18,7 @@ use windlass_engine::{Activity as _, Effect, Json, Registry, WorkflowError};
 
 use crate::foresight::{Draft, LATER};
 use crate::plan::{PlacedStep, Plan, PlannedStep};
+use crate::planned_waits::{long_pause, wait_for_window};
 
 /// What a plan is made of.
 pub struct Findings<'a> {
@@ -60,6 +61,7 @@ pub fn plan(found: &Findings<'_>) -> Plan {
     warnings.extend(learned(found, "resolve-path", |path: UpdatePath| path.notes));
     warnings.extend(learned(found, "resolve-target", |target: Target| target.notes));
     warnings.extend(pressing(found));
+    warnings.extend(long_pause(&found.draft.foresight.deeds));
     // Without the members, or the step, that a look did not find there is no way on, which its blockers have said.
     let is_said = found.draft.central.as_ref().is_some_and(|central| !central.blockers.is_empty())
         || found.draft.adoption.as_ref().is_some_and(|adoption| !adoption.refusals.is_empty());
@@ -68,7 +70,10 @@ pub fn plan(found: &Findings<'_>) -> Plan {
     {
         blockers.push(ending(error));
     }
-    blockers.extend(never_fits(found));
+    // The preflight says the same of the longest step.
+    if !preflight.iter().flat_map(|report| report.blockers()).any(|check| check.id == "window") {
+        blockers.extend(never_fits(found));
+    }
     let mut plan = Plan {
         workflow: found.workflow.to_owned(),
         cluster: found.cluster.to_owned(),
@@ -96,7 +101,7 @@ fn reckoned_from(found: &Findings<'_>) -> Vec<String> {
 }
 
 fn ending(error: &WorkflowError) -> String {
-    format!("the run would not end well: {error}")
+    format!("the run would fail: {error}")
 }
 
 /// A step that no window can hold stops the plan, not the run on its second weekend.
@@ -108,9 +113,9 @@ fn never_fits(found: &Findings<'_>) -> Vec<String> {
         Deed::Activity { .. } | Deed::Gate { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => None,
     });
     let help = match (&found.draft.central, &found.draft.migration) {
-        (Some(_), _) | (_, Some(_)) => "or take a longer window",
+        (Some(_), _) | (_, Some(_)) => "or use a longer window",
         (None, None) => {
-            "or say how long it takes here (--expect-hop, --expect-node), or let some nodes of a pool go first (--canary)"
+            "or set how long updates take here (--expect-hop, --expect-node), or update some nodes of a pool first (--canary)"
         }
     };
     refused.map(|message| format!("{message}, {help}")).take(1).collect()
@@ -128,6 +133,7 @@ fn pressing(found: &Findings<'_>) -> Vec<String> {
     lines
 }
 
+/// What was resolved. An approval is for these words, and plan files have them: they stay as they are. People read those of the outline.
 fn facts(found: &Findings<'_>) -> Vec<String> {
     let mut facts = learned(found, "resolve-path", |path: UpdatePath| {
         let mut lines = vec![format!("from {} ({})", path.from.version, path.from.digest())];
@@ -135,7 +141,8 @@ fn facts(found: &Findings<'_>) -> Vec<String> {
             Some(release) => format!("to {} ({})", release.version, release.digest()),
             None => format!("to {} (pinned right before its hop)", hop.minor),
         }));
-        lines.push(format!("edges read from {}", path.source));
+        // Where only pools are left, no edges were looked for.
+        lines.extend((!path.hops.is_empty()).then(|| format!("edges read from {}", path.source)));
         lines
     });
     facts.extend(learned(found, "resolve-target", |target: Target| {
@@ -154,7 +161,7 @@ fn facts(found: &Findings<'_>) -> Vec<String> {
     match &found.draft.migration {
         Some(migration) => {
             facts.extend(migration.pools.iter().map(of_pool));
-            facts.extend(outage(found));
+            facts.extend(outage(found).map(of_outage));
         }
         None => facts.extend(learned(found, "list-pools", |pools: Vec<PoolState>| pools.iter().map(of_pool).collect())),
     }
@@ -164,7 +171,7 @@ fn facts(found: &Findings<'_>) -> Vec<String> {
 }
 
 /// How far a migration has come that is taken over, with all that this rests on.
-fn of_adoption(adoption: &Inferred) -> Vec<String> {
+pub(crate) fn of_adoption(adoption: &Inferred) -> Vec<String> {
     let seen = adoption.evidence.iter().map(|line| format!("seen: {line}"));
     seen.chain(adoption.done.iter().map(|line| format!("done, and not done again: {line}"))).collect()
 }
@@ -173,8 +180,8 @@ fn of_pool(pool: &PoolState) -> String {
     format!("pool {}: {} nodes, {} at a time, at {}", pool.name, pool.nodes, pool.max_unavailable, pool.rolled_out)
 }
 
-/// How long pods are without a network: from the switch of the plugin until the cluster is well on the other one.
-fn outage(found: &Findings<'_>) -> Option<String> {
+/// How long pods are without a network: from the switch of the plugin until the cluster is well on the other one; P50 and P90 in seconds.
+pub(crate) fn outage(found: &Findings<'_>) -> Option<(u64, u64)> {
     let deeds = &found.draft.foresight.deeds;
     let at = |name: &str| {
         let is = |deed: &Deed| matches!(deed, Deed::Activity { asked, .. } if asked.activity == name);
@@ -182,21 +189,26 @@ fn outage(found: &Findings<'_>) -> Option<String> {
     };
     let (from, to) = (at(SwitchPlugin::NAME.as_str())?, at(AwaitReboots::NAME.as_str())?);
     let within = found.draft.spreads.get(from..=to)?;
+    Some((within.iter().map(|spread| spread.p50_seconds).sum(), within.iter().map(|spread| spread.p90_seconds).sum()))
+}
+
+/// The outage as a fact of the plan. The words are part of the digest.
+fn of_outage((p50, p90): (u64, u64)) -> String {
     // In tenths of an hour, rounded up.
     let hours = |seconds: u64| {
         let tenths = seconds.div_ceil(360);
         format!("{}.{} h", tenths / 10, tenths % 10)
     };
-    let p50 = hours(within.iter().map(|spread| spread.p50_seconds).sum());
-    let p90 = hours(within.iter().map(|spread| spread.p90_seconds).sum());
-    Some(format!(
-        "outage: from the switch until all nodes have rebooted pods do not reach one another, for {p50}, and {p90} at P90; the API is away \
-         for a part of it"
-    ))
+    format!(
+        "outage: from the switch until all nodes have rebooted pods do not reach one another, for {}, and {} at P90; the API is away \
+         for a part of it",
+        hours(p50),
+        hours(p90)
+    )
 }
 
 /// ovn-central in words; who leads may change at any time, and is left to the warnings.
-fn of_central(report: &CentralReport) -> Vec<String> {
+pub(crate) fn of_central(report: &CentralReport) -> Vec<String> {
     let central = &report.central;
     let version = central.version.as_ref().map_or_else(|| "of no known version".to_owned(), ToString::to_string);
     let mut lines = vec![format!("ovn-central {version}, NODE_IPS {}", list(&central.node_ips))];
@@ -216,7 +228,11 @@ fn of_central(report: &CentralReport) -> Vec<String> {
 }
 
 /// What the foreseen results of an activity say, in order.
-fn learned<T: serde::de::DeserializeOwned>(found: &Findings<'_>, activity: &str, say: impl Fn(T) -> Vec<String>) -> Vec<String> {
+pub(crate) fn learned<T: serde::de::DeserializeOwned, R>(
+    found: &Findings<'_>,
+    activity: &str,
+    say: impl Fn(T) -> Vec<R>,
+) -> Vec<R> {
     let mut lines = Vec::new();
     for deed in &found.draft.foresight.deeds {
         if let Deed::Activity { asked, result: Ok(output) } = &deed.what
@@ -234,14 +250,14 @@ const OWED: [&str; 3] = [crate::kuryr_to_ovn::OWED, crate::network_migration::OW
 /// What Kuryr has now; what it has when its turn comes is shown at the gate.
 fn of_kuryr(inventory: &KuryrInventory) -> Vec<String> {
     let mut lines = vec![format!(
-        "Kuryr has {} with the tag {}; at the gate clean-up-kuryr each is shown as it is then, and deleted by its id",
+        "Kuryr has {} with the tag {}; the gate clean-up-kuryr lists them again before they are deleted",
         inventory.in_words(),
         inventory.tag()
     )];
     if let Some((router, why)) = inventory.router.as_ref().and_then(|router| Some((router, router.stays.as_ref()?))) {
         lines.push(format!("router {} ({}) stays: {why}", router.id, router.name));
     }
-    lines.extend(inventory.not_ours.iter().map(|line| format!("{line}; it is left alone")));
+    lines.extend(inventory.not_ours.iter().map(|line| format!("{line}; it is not deleted")));
     lines
 }
 
@@ -271,6 +287,11 @@ fn steps(found: &Findings<'_>) -> Vec<PlannedStep> {
                 p90_seconds: 0,
                 expected_at: Some(deed.begins),
             }),
+            Deed::Activity { asked, result: Ok(output) } if asked.activity == FindWindow::NAME.as_str() => {
+                let wait = wait_for_window(deed.begins, asked, output);
+                // A step that waited is placed once more when its window opens.
+                steps.extend(wait.filter(|wait| steps.iter().all(|step| step.summary != wait.summary)));
+            }
             Deed::Activity { asked, .. } if is_step(asked) => steps.push(PlannedStep {
                 summary: asked.summary.clone(),
                 class: asked.class,
@@ -307,7 +328,7 @@ fn placements(found: &Findings<'_>) -> Vec<PlacedStep> {
     placed
 }
 
-fn is_step(asked: &Asked) -> bool {
+pub(crate) fn is_step(asked: &Asked) -> bool {
     let short_read = ["read-", "list-", "find-"].iter().any(|prefix| asked.activity.starts_with(prefix));
     !(short_read && asked.class == Effect::Observe)
 }

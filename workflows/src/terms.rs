@@ -1,6 +1,7 @@
 //! What a person settles for an update besides where it goes: when, how carefully, and with what prepared.
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::PoolName;
 use windlass_activities::canary::CanarySpec;
 use windlass_activities::credentials::CredentialsSpec;
 use windlass_activities::estimate::Estimates;
@@ -50,6 +51,9 @@ pub struct Terms {
     /// Checks that a person accepts although they block.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub accepted_checks: Vec<AcceptedCheck>,
+    /// Pools that an earlier run of the same journal left paused: this run takes them over.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub left_paused: Vec<PoolName>,
 }
 
 impl Terms {
@@ -67,6 +71,7 @@ impl Terms {
         Preflight {
             accepted_risks: self.accepted_risks.clone(),
             accepted_checks: self.accepted_checks.clone(),
+            left_paused: self.left_paused.clone(),
             window_seconds: self.longest_window_seconds,
             longest_step,
             prometheus: self.probes.prometheus.clone(),

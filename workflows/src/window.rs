@@ -32,8 +32,11 @@ pub(crate) async fn in_window(
     loop {
         let found: Placement = match ctx.run(find.clone()).await {
             Err(WorkflowError::Activity { error, .. }) => {
-                // The calendar has run out, which only a person can mend.
-                let question = format!("{error}\nApprove to {what} outside of any window, or reject to stop here.");
+                // The calendar has run out, which only a person can change.
+                let question = format!(
+                    "No maintenance window is left. {error}\nApprove to {what} outside of any window, as soon as the cluster is \
+                     healthy. Rejecting ends the run."
+                );
                 return ctx.gate(Gate::new(format!("window-{name}"), question)).await.map(|_| None);
             }
             outcome => outcome?,
@@ -41,9 +44,9 @@ pub(crate) async fn in_window(
         if found.begin_at <= ctx.now() {
             return Ok(Some(found.latest_start));
         }
-        let window = format!("the window to {what}");
+        let window = reason_to_wait(what);
         ctx.status(format!("waiting for {window}"));
-        // Whoever wakes late, after the window, looks for the next one.
+        // A machine that wakes after the window looks for the next one.
         match ctx.race(ctx.sleep_until(found.begin_at).because(window), ctx.signal::<Override>(WINDOW_SIGNAL)).await {
             Either::First(slept) => slept?,
             Either::Second(told) => {
@@ -53,4 +56,9 @@ pub(crate) async fn in_window(
             }
         }
     }
+}
+
+/// What a step waits for, in the same words in the plan, in the run and in the logbook.
+pub(crate) fn reason_to_wait(what: &str) -> String {
+    format!("the window to {what}")
 }

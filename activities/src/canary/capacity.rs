@@ -39,7 +39,8 @@ fn lacking(wave: &Wave, on_failure: OnFailure, places: &Places<'_>, pods: &[Pod]
     let named = left.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
     let more = if left.len() > NAMED { format!(" and {} more", left.len() - NAMED) } else { String::new() };
     Some(format!(
-        "wave {}: with {} of its {} nodes {when} no capacity is left for {named}{more}; make it smaller, add nodes or scale something down",
+        "wave {}: with {} of its {} nodes {when}, no capacity is left for {named}{more}; make the wave smaller, add nodes or \
+         scale workloads down",
         wave.name,
         gone.len(),
         wave.nodes.len()
@@ -95,12 +96,12 @@ mod tests {
         check("2", OnFailure::Drain, &two, None, None);
         check("2", OnFailure::Hold, &three, None, None);
         let drained =
-            "wave canary: with 3 of its 3 nodes drained after a failure no capacity is left for shop/shop-1, shop/shop-0";
+            "wave canary: with 3 of its 3 nodes drained after a failure, no capacity is left for shop/shop-1, shop/shop-0";
         check("2", OnFailure::Drain, &three, None, Some(drained));
-        let all_at_once = "wave canary: with 3 of its 3 nodes down at once no capacity is left for shop/shop-1, shop/shop-0";
+        let all_at_once = "wave canary: with 3 of its 3 nodes down at once, no capacity is left for shop/shop-1, shop/shop-0";
         check("2", OnFailure::Hold, &three, Some("100%"), Some(all_at_once));
         check("2", OnFailure::Hold, &three, Some("40%"), None);
-        let full = "wave canary: with 1 of its 2 nodes down at once no capacity is left for shop/shop-1";
+        let full = "wave canary: with 1 of its 2 nodes down at once, no capacity is left for shop/shop-1";
         check("3", OnFailure::Hold, &two, None, Some(full));
     }
 }

@@ -44,7 +44,11 @@ impl Activity for ChooseWaves {
         self.spec.check().map_err(|error| refuse(error.to_string()))?;
         let pools: Vec<MachineConfigPool> = cx.world().list(&Query::default()).await?;
         let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
-        let corrected = |problems: Vec<String>| refuse(format!("{}; correct that and plan again", problems.join("; ")));
+        let corrected = |problems: Vec<String>| match problems.as_slice() {
+            // Most problems say what to do.
+            [one] if one.contains("; ") => refuse(one.clone()),
+            several => refuse(format!("{}; correct that and plan again", several.join(" | ").replace("; ", ", "))),
+        };
         let waves = choose(&self.spec, &pools, &nodes).map_err(corrected)?;
         let images = ImageMode::read(cx.world()).await?;
         if let Some(why) = waves.waves.iter().find_map(|wave| wave.reboots_on_move(&images, &nodes)) {

@@ -10,6 +10,7 @@ use crate::condition::{Reason, Verdict, configuring, not_ready};
 use crate::ids::{NodeName, PoolName, RenderedConfig};
 use crate::image_mode::ImageMode;
 use crate::machine_health::changed_meanwhile;
+use crate::plural::count;
 use crate::requests::{ASSUMED, patch_line};
 use crate::snapshot::{Snapshot, membership};
 use crate::views::{MachineConfigPool, Node, View as _};
@@ -49,7 +50,7 @@ impl Activity for ReadWave {
     type Output = WaveState;
 
     fn summary(&self) -> String {
-        format!("look whether pool {} can be given back without a reboot", self.wave.pool)
+        format!("check whether the nodes of pool {} can move back without a reboot", self.wave.pool)
     }
 
     fn assumed(&self) -> Option<WaveState> {
@@ -81,7 +82,10 @@ fn judge(pools: &[MachineConfigPool], nodes: &[Node], wave: &Wave, owner: &str) 
     };
     let why = match pool.annotation(OWNER) {
         Some(by) if by == owner => stays(pool, &inside, wave, pools, nodes),
-        Some(_) | None => return WaveState::Owed { why: format!("pool {} is no longer this run's own", wave.pool) },
+        Some(_) | None => {
+            let why = format!("pool {} no longer belongs to this run: its annotation {OWNER} was changed or removed", wave.pool);
+            return WaveState::Owed { why };
+        }
     };
     match why {
         Some(why) => WaveState::Owed { why: format!("{why}; {}", wave.by_hand()) },
@@ -89,7 +93,7 @@ fn judge(pools: &[MachineConfigPool], nodes: &[Node], wave: &Wave, owner: &str) 
     }
 }
 
-fn as_it_is(node: &Node) -> CanaryNode {
+pub(super) fn as_it_is(node: &Node) -> CanaryNode {
     let boot_id = node.status.node_info.boot_id.clone();
     CanaryNode { name: NodeName::new(node.name()), boot_id, rendered: RenderedConfig::new(node.current_config()) }
 }
@@ -104,7 +108,7 @@ fn stays(pool: &MachineConfigPool, inside: &[&Node], wave: &Wave, pools: &[Machi
     };
     let own: BTreeSet<&str> = wave.nodes.iter().map(|node| node.name.as_str()).collect();
     if let Some(stray) = inside.iter().find(|node| !own.contains(node.name())) {
-        return Some(format!("node {} is in pool {} and not of the wave", stray.name(), wave.pool));
+        return Some(format!("node {} is in pool {} but not part of the wave", stray.name(), wave.pool));
     }
     if source.spec.paused {
         // The nodes would keep a configuration that is deleted with the pool, and be degraded from then on.
@@ -120,7 +124,7 @@ fn unsettled(inside: &[&Node], target: &str) -> Option<String> {
     let reason = inside.iter().find_map(|node| {
         let behind =
             || Reason::waiting(format!("node {}", node.name()), format!("is at {}, not {target}", node.current_config()));
-        let cordoned = || Reason::waiting(format!("node {}", node.name()), "is cordoned, and no pool takes a cordoned node");
+        let cordoned = || Reason::waiting(format!("node {}", node.name()), "is cordoned, and a cordoned node can't change pools");
         let trouble = not_ready(node).or_else(|| configuring(node));
         let trouble = trouble.or_else(|| (node.current_config() != target).then(behind));
         trouble.or_else(|| node.spec.unschedulable.then(cordoned))
@@ -138,7 +142,7 @@ fn full(source: &MachineConfigPool, nodes: &[Node], pools: &[MachineConfigPool])
     (away.len() >= allowed).then(|| {
         let pool = source.name();
         format!(
-            "pool {pool} takes no node while {} of it are cordoned or not ready, of {allowed} at once: {}",
+            "pool {pool} can't take nodes back: {} cordoned or not ready ({}), maxUnavailable allows {allowed}",
             away.len(),
             away.join(", ")
         )
@@ -166,7 +170,7 @@ impl Activity for UnlabelWave {
     type Output = WaveUnlabelled;
 
     fn summary(&self) -> String {
-        format!("take the label {} off {} nodes", self.wave.label, self.wave.nodes.len())
+        format!("remove label {} from {}", self.wave.label, count(self.wave.nodes.len(), "node"))
     }
 
     fn requests(&self) -> Vec<String> {
@@ -221,7 +225,7 @@ impl Activity for AwaitWaveDissolved {
     type Output = Dissolved;
 
     fn summary(&self) -> String {
-        format!("wait until {} nodes are back in pool {}", self.wave.nodes.len(), self.wave.source)
+        format!("wait until the nodes of canary wave {} are back in pool {}", self.wave.name, self.wave.source)
     }
 
     fn assumed(&self) -> Option<Dissolved> {
@@ -240,10 +244,12 @@ impl Activity for AwaitWaveDissolved {
 fn dissolved(snapshot: &Snapshot, wave: &Wave) -> Verdict {
     let mut reasons: Vec<Reason> = wave.nodes.iter().filter_map(|node| not_moved(snapshot, &node.name, &wave.source)).collect();
     if let Some(pool) = snapshot.pool(&wave.pool).filter(|pool| pool.status.machine_count > 0 || !pool.is_observed()) {
-        let what = format!("still counts {} nodes", pool.status.machine_count);
+        let what = format!("still has {}", count(usize::try_from(pool.status.machine_count).unwrap_or(0), "node"));
         reasons.push(Reason::waiting(format!("pool {}", wave.pool), what));
     }
-    Verdict::from_reasons(reasons, || format!("wave {}: {} nodes are back in pool {}", wave.name, wave.nodes.len(), wave.source))
+    Verdict::from_reasons(reasons, || {
+        format!("wave {}: {} back in pool {}", wave.name, count(wave.nodes.len(), "node"), wave.source)
+    })
 }
 
 /// Deletes the pool of a wave, once it is empty and no node holds on to what it rendered.
@@ -284,7 +290,8 @@ impl Activity for DeleteWavePool {
         let there: Option<MachineConfigPool> = cx.world().get(None, self.pool.as_str()).await?;
         let Some(pool) = there else { return Ok(WavePoolDeleted { already: true }) };
         if pool.uid_text() != self.uid {
-            let message = format!("pool {} is not the one that was looked at; find out who made it, then retry", self.pool);
+            let message =
+                format!("pool {} is not this run's pool: its uid differs; find out who created it, then retry", self.pool);
             return Err(ActivityError::permanent("foreign", message));
         }
         let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
@@ -311,7 +318,7 @@ fn in_use(pool: &MachineConfigPool, nodes: &[Node]) -> Option<String> {
     let node = nodes.iter().find(holds);
     let node = node.map(|node| format!("pool {name} is still used by node {}; move it back first, then retry", node.name()));
     let count = pool.status.machine_count;
-    node.or_else(|| (count > 0).then(|| format!("pool {name} still counts {count} nodes; wait until it is empty, then retry")))
+    node.or_else(|| (count > 0).then(|| format!("pool {name} still has {count} nodes; wait until it is empty, then retry")))
 }
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ impl Activity for DrainNode {
     type Output = NodeDrained;
 
     fn summary(&self) -> String {
-        format!("evict the pods of node {} as their budgets allow", self.node)
+        format!("drain node {} as far as its PDBs allow", self.node)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -59,7 +59,7 @@ impl Activity for DrainNode {
         loop {
             let node: Node = cx.world().must_get(None, self.node.as_str()).await?;
             if !node.spec.unschedulable {
-                let message = format!("node {} is not cordoned, its pods would come back; cordon it, then retry", self.node);
+                let message = format!("node {} is not cordoned, so its pods would come back; cordon it, then retry", self.node);
                 return Err(ActivityError::permanent("not-cordoned", message));
             }
             let fields = Some(format!("spec.nodeName={}", self.node));
@@ -78,7 +78,7 @@ impl Activity for DrainNode {
                     gone.insert(pod.uid_text().to_owned());
                 }
             }
-            cx.progress(format!("node {}: {} pods evicted, {} seen on it", self.node, gone.len(), on_it.movable.len()));
+            cx.progress(format!("node {}: {} pods evicted, {} still on it", self.node, gone.len(), on_it.movable.len()));
             cx.sleep(BETWEEN_ROUNDS).await;
         }
     }
@@ -95,7 +95,7 @@ fn sort(pods: &[Pod]) -> OnIt<'_> {
     let has_owner = |pod: &&Pod| pod.metadata.owner_references.as_ref().is_some_and(|owners| !owners.is_empty());
     let (movable, bare): (Vec<&Pod>, Vec<&Pod>) = pods.iter().filter(|pod| pod.must_be_evicted()).partition(has_owner);
     let in_words =
-        |pod: &Pod| format!("pod {}/{} stays: nothing would start it again elsewhere", pod.namespace_name(), pod.name());
+        |pod: &Pod| format!("pod {}/{} was not evicted: no controller would recreate it", pod.namespace_name(), pod.name());
     OnIt { movable, bare: bare.into_iter().map(in_words).collect() }
 }
 

@@ -4,8 +4,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::wave::Wave;
 use crate::cluster::{Cluster, Patch};
-use crate::condition::{Reason, Verdict, configuring, pool_rolled_out, pool_troubles};
+use crate::condition::{Concern, Reason, Verdict, configuring, pool_rolled_out, pool_troubles};
 use crate::ids::{NodeName, PoolName};
+use crate::plural::count;
 use crate::requests::{ASSUMED, patch_line};
 use crate::snapshot::{Snapshot, membership};
 use crate::views::{MachineConfigPool, Node, View as _};
@@ -51,8 +52,11 @@ impl Activity for AwaitWaveRendered {
 }
 
 fn rendered(snapshot: &Snapshot, wave: &Wave) -> Verdict {
-    let (Some(pool), Some(source)) = (snapshot.pool(&wave.pool), snapshot.pool(&wave.source)) else {
-        return Verdict::not_yet(Reason::waiting(format!("pool {}", wave.pool), "does not show yet"));
+    let Some(pool) = snapshot.pool(&wave.pool) else {
+        return Verdict::not_yet(Reason::waiting(format!("pool {}", wave.pool), "does not exist yet"));
+    };
+    let Some(source) = snapshot.pool(&wave.source) else {
+        return Verdict::not_yet(Reason::waiting(format!("pool {}", wave.source), "does not exist").graded(Concern::Broken));
     };
     let mut reasons = pool_troubles(pool);
     let names = (pool.spec.configuration.name.as_str(), source.spec.configuration.name.as_str());
@@ -76,7 +80,7 @@ pub(super) fn check_same(pool: &MachineConfigPool, source: &MachineConfigPool) -
     }
     Err(format!(
         "pool {} renders {ours} and pool {} renders {theirs}: the contents differ, so every node that moves would reboot; look for \
-         machine configs, kubelet or runtime configs that select only one of the two",
+         a MachineConfig, KubeletConfig or ContainerRuntimeConfig that selects only one of the two pools",
         pool.name(),
         source.name()
     ))
@@ -105,7 +109,7 @@ impl Activity for LabelWave {
     type Output = WaveLabelled;
 
     fn summary(&self) -> String {
-        format!("label {} nodes {}", self.wave.nodes.len(), self.wave.label)
+        format!("add label {} to {}", self.wave.label, count(self.wave.nodes.len(), "node"))
     }
 
     fn requests(&self) -> Vec<String> {
@@ -127,11 +131,14 @@ impl Activity for LabelWave {
                 continue;
             }
             if node.status.node_info.boot_id != chosen.boot_id {
-                let message = format!("node {} has rebooted since it was chosen; look why, then start again", chosen.name);
+                let message = format!("node {} has rebooted since it was chosen; find out why, then start again", chosen.name);
                 return Err(ActivityError::permanent("rebooted", message));
             }
             if node.desired_image().is_some() {
-                let message = format!("node {} runs an image that was built for its pool, and would reboot", chosen.name);
+                let message = format!(
+                    "node {} runs an image built for its pool and would reboot in another pool; update without canary waves",
+                    chosen.name
+                );
                 return Err(ActivityError::permanent("would-reboot", message));
             }
             cx.world().patch::<Node>(None, chosen.name.as_str(), &labelled(wave, true)).await?;
@@ -167,7 +174,7 @@ impl Activity for AwaitWaveFormed {
     type Output = WaveFormed;
 
     fn summary(&self) -> String {
-        format!("wait until {} nodes are in pool {}, none of them rebooted", self.wave.nodes.len(), self.wave.pool)
+        format!("wait until the nodes of canary wave {} are in pool {} without a reboot", self.wave.name, self.wave.pool)
     }
 
     fn assumed(&self) -> Option<WaveFormed> {
@@ -188,11 +195,14 @@ fn formed(snapshot: &Snapshot, wave: &Wave) -> Verdict {
         };
         let boot = &node.status.node_info.boot_id;
         let seen = match node.config_state() {
-            _ if *boot != chosen.boot_id => format!("rebooted (boot {} is now {boot})", chosen.boot_id),
+            _ if *boot != chosen.boot_id => format!("rebooted (boot ID {} is now {boot})", chosen.boot_id),
             "Rebooting" => "is rebooting".to_owned(),
             _ => continue,
         };
-        let message = format!("node {} {seen} while it moves to pool {}, which must not cost a reboot", chosen.name, wave.pool);
+        let message = format!(
+            "node {} {seen} while moving to pool {}, which must not reboot it; find out why, then start again",
+            chosen.name, wave.pool
+        );
         return Verdict::Failed { code: "rebooted", message };
     }
     let rolled_out = pool_rolled_out(snapshot, &wave.pool, None);
@@ -208,7 +218,7 @@ fn formed(snapshot: &Snapshot, wave: &Wave) -> Verdict {
     reasons.extend(wave.nodes.iter().filter_map(|chosen| not_moved(snapshot, &chosen.name, &wave.pool)));
     reasons.extend(miscounted(snapshot, wave));
     Verdict::from_reasons(reasons, || {
-        format!("wave {}: {} nodes are in pool {}, each still in the boot it was in", wave.name, wave.nodes.len(), wave.pool)
+        format!("wave {}: {} in pool {}, without a reboot", wave.name, count(wave.nodes.len(), "node"), wave.pool)
     })
 }
 
@@ -222,7 +232,7 @@ pub(super) fn not_moved(snapshot: &Snapshot, name: &NodeName, pool: &PoolName) -
     }
     let target = &pool.spec.configuration.name;
     let taken = node.current_config() == target && node.desired_config() == target;
-    configuring(node).or_else(|| (!taken).then(|| Reason::waiting(subject, format!("has not taken {target} yet"))))
+    configuring(node).or_else(|| (!taken).then(|| Reason::waiting(subject, format!("has not applied {target} yet"))))
 }
 
 fn miscounted(snapshot: &Snapshot, wave: &Wave) -> Option<Reason> {
@@ -234,8 +244,8 @@ fn miscounted(snapshot: &Snapshot, wave: &Wave) -> Option<Reason> {
         .values()
         .find(|node| node.has_label(&wave.label) && !wave.nodes.iter().any(|chosen| chosen.name.as_str() == node.name()));
     let what = match stray {
-        Some(stray) => format!("has node {} in it, which is not of the wave; remove its label {}", stray.name(), wave.label),
-        None if count != expected => format!("counts {count} nodes of {expected}"),
+        Some(stray) => format!("contains node {}, which is not part of the wave; remove its label {}", stray.name(), wave.label),
+        None if count != expected => format!("has {count} of {expected} nodes"),
         None => return None,
     };
     Some(Reason::waiting(format!("pool {}", wave.pool), what))

@@ -36,7 +36,7 @@ impl Activity for AwaitWaveHealthy {
     type Output = WaveHealthy;
 
     fn summary(&self) -> String {
-        format!("look for {} min whether the cluster is healthy with wave {}", self.limit_minutes, self.wave.name)
+        format!("wait up to {} min until the cluster is healthy with wave {}", self.limit_minutes, self.wave.name)
     }
 
     fn assumed(&self) -> Option<WaveHealthy> {

@@ -12,6 +12,7 @@ mod dissolve;
 mod evict;
 mod form;
 mod healthy;
+mod left;
 mod permissions;
 mod select;
 mod selector;
@@ -32,6 +33,7 @@ pub use dissolve::{
 pub use evict::{DrainNode, NodeDrained};
 pub use form::{AwaitWaveFormed, AwaitWaveRendered, LabelWave, WaveFormed, WaveLabelled, WaveRendered};
 pub use healthy::{AwaitWaveHealthy, WaveHealthy};
+pub use left::{AdoptWave, FindLeftWaves, WaveAdopted};
 pub(crate) use permissions::needed_by;
 pub use spec::{CanarySpec, OnFailure, SpecError, WaveSelect, WaveSpec};
 pub use wave::{CanaryNode, CreateWavePool, Wave, WavePool};
@@ -39,6 +41,7 @@ pub use wave::{CanaryNode, CreateWavePool, Wave, WavePool};
 /// Registers the activities of this family.
 pub(crate) fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
     registry
+        .activity::<AdoptWave>(cluster)
         .activity::<AwaitWaveDissolved>(cluster)
         .activity::<AwaitWaveFormed>(cluster)
         .activity::<AwaitWaveHealthy>(cluster)
@@ -48,6 +51,7 @@ pub(crate) fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
         .activity::<CreateWavePool>(cluster)
         .activity::<DeleteWavePool>(cluster)
         .activity::<DrainNode>(cluster)
+        .activity::<FindLeftWaves>(cluster)
         .activity::<LabelWave>(cluster)
         .activity::<ReadWave>(cluster)
         .activity::<UncordonNode>(cluster)

@@ -1,8 +1,8 @@
 use windlass_engine::Activity as _;
 
 use super::{
-    AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered, ChooseWaves, CordonNode, CreateWavePool,
-    DeleteWavePool, DrainNode, LabelWave, ReadWave, UncordonNode, UnlabelWave,
+    AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered, ChooseWaves, CordonNode, CreateWavePool,
+    DeleteWavePool, DrainNode, FindLeftWaves, LabelWave, ReadWave, UncordonNode, UnlabelWave,
 };
 use crate::rbac::{LIST_OS_CONFIGS, Permission, WAIT, on};
 
@@ -13,6 +13,7 @@ const LOOK: [Permission; 4] =
     [on("list", MACHINE_CONFIG, POOLS), on("list", "", "nodes"), on("list", "", "pods"), LIST_OS_CONFIGS];
 const NODE: [Permission; 2] = [on("get", "", "nodes"), on("patch", "", "nodes")];
 const CREATE: [Permission; 2] = [on("get", MACHINE_CONFIG, POOLS), on("create", MACHINE_CONFIG, POOLS)];
+const ADOPT: [Permission; 2] = [on("get", MACHINE_CONFIG, POOLS), on("patch", MACHINE_CONFIG, POOLS)];
 const DELETE: [Permission; 2] = [on("get", MACHINE_CONFIG, POOLS), on("delete", MACHINE_CONFIG, POOLS)];
 const DRAIN: [Permission; 4] = [
     on("get", "", "nodes"),
@@ -23,7 +24,7 @@ const DRAIN: [Permission; 4] = [
 
 /// The permissions that an activity of this family needs.
 pub(crate) fn needed_by(activity: &str) -> Option<Vec<Permission>> {
-    let table: [(_, &[&[Permission]]); 13] = [
+    let table: [(_, &[&[Permission]]); 15] = [
         (ChooseWaves::NAME, &[&LOOK]),
         (CreateWavePool::NAME, &[&CREATE]),
         (AwaitWaveRendered::NAME, &[&WAIT]),
@@ -31,6 +32,8 @@ pub(crate) fn needed_by(activity: &str) -> Option<Vec<Permission>> {
         (AwaitWaveFormed::NAME, &[&WAIT]),
         (AwaitWaveHealthy::NAME, &[&WAIT]),
         (ReadWave::NAME, &[&LOOK]),
+        (FindLeftWaves::NAME, &[&LOOK]),
+        (AdoptWave::NAME, &[&ADOPT]),
         (UnlabelWave::NAME, &[&LOOK, &NODE]),
         (AwaitWaveDissolved::NAME, &[&WAIT]),
         (DeleteWavePool::NAME, &[&LOOK, &DELETE]),

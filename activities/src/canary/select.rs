@@ -8,6 +8,7 @@ use super::spec::{CanarySpec, WaveSelect, WaveSpec};
 use super::wave::{CanaryNode, Wave};
 use crate::condition::{configuring, not_ready, pool_troubles};
 use crate::ids::{NodeName, RenderedConfig};
+use crate::parse::{find_node, in_natural_order};
 use crate::snapshot::membership;
 use crate::views::{MachineConfigPool, Node, View};
 
@@ -43,7 +44,7 @@ fn source_problems(spec: &CanarySpec, pools: &[MachineConfigPool]) -> Vec<String
     };
     let mut problems: Vec<String> = pool_troubles(pool).iter().map(ToString::to_string).collect();
     if pool.spec.paused {
-        problems.push(format!("pool {name} is paused, so that its nodes can't change pools; update without canary waves"));
+        problems.push(format!("pool {name} is paused, so its nodes can't change pools; update without canary waves"));
     }
     let (target, rolled_out) = (&pool.spec.configuration.name, &pool.status.configuration.name);
     if target != rolled_out {
@@ -81,8 +82,15 @@ impl<'a> Choice<'a> {
     }
 
     fn take_named(&mut self, wave: &'a WaveSpec, names: &'a [NodeName]) {
-        for name in names {
-            let problem = match self.all.get(name.as_str()) {
+        for typed in names {
+            let name = match find_node(typed.as_str(), self.all.keys().copied()) {
+                Ok(name) => name,
+                Err(why) => {
+                    self.problems.push(format!("wave {}: node {typed} {why}", wave.name));
+                    continue;
+                }
+            };
+            let problem = match self.all.get(name) {
                 None => Some("does not exist".to_owned()),
                 Some((node, _)) if node.is_control_plane() => Some("is part of the control plane".to_owned()),
                 Some((_, Some(pool))) if *pool != self.spec.pool.as_str() => Some(format!("is in pool {pool} already")),
@@ -91,14 +99,14 @@ impl<'a> Choice<'a> {
             };
             match problem {
                 Some(problem) => self.problems.push(format!("wave {}: node {name} {problem}", wave.name)),
-                None => self.take(wave, name.as_str()),
+                None => self.take(wave, name),
             }
         }
     }
 
     fn take_selected(&mut self, wave: &'a WaveSpec, selector: &str) {
         let Ok(parsed) = parse_selector(selector) else {
-            self.problems.push(format!("wave {}: {selector:?} is no label selector", wave.name));
+            self.problems.push(format!("wave {}: {selector:?} is not a label selector", wave.name));
             return;
         };
         let selected: Vec<(&str, &Node)> = self.members.iter().map(|(name, node)| (*name, *node)).collect();
@@ -117,22 +125,24 @@ impl<'a> Choice<'a> {
     }
 
     fn take(&mut self, wave: &'a WaveSpec, node: &'a str) {
-        if let Some(other) = self.taken.insert(node, &wave.name) {
+        if let Some(other) = self.taken.insert(node, &wave.name).filter(|other| **other != wave.name) {
             self.problems.push(format!("node {node} is in both wave {other} and wave {}", wave.name));
         }
     }
 
     fn take_share(&mut self, wave: &'a WaveSpec, share: u8) {
         let count = (self.members.len() * usize::from(share)).div_ceil(100);
-        let free: Vec<&'a Node> = self.members.values().copied().filter(|node| !self.taken.contains_key(node.name())).collect();
-        let (fit, unfit): (Vec<&Node>, Vec<&Node>) = free.into_iter().partition(|node| unfit(node).is_none());
+        let mut free: Vec<&'a str> = self.members.keys().copied().filter(|name| !self.taken.contains_key(name)).collect();
+        in_natural_order(&mut free);
+        let free = free.iter().filter_map(|name| self.members.get(name).copied());
+        let (fit, unfit): (Vec<&Node>, Vec<&Node>) = free.partition(|node| unfit(node).is_none());
         if count == 0 || fit.len() < count {
             let problem = format!(
-                "wave {}: {share}% of pool {} are {count} nodes, and {} are left that can be used{}",
+                "wave {}: {share}% of pool {} is {count} nodes, and {} are usable{}",
                 wave.name,
                 self.spec.pool,
                 fit.len(),
-                unfit.first().map(|node| format!(" ({} cannot)", node.name())).unwrap_or_default(),
+                unfit.first().map(|node| format!(" ({} is not)", node.name())).unwrap_or_default(),
             );
             self.problems.push(problem);
             return;
@@ -207,7 +217,7 @@ fn spread<'a>(nodes: &[&'a Node], count: usize) -> Vec<&'a Node> {
     while chosen.len() < count {
         let rank = |node: &Node| {
             let given = |counts: &BTreeMap<&str, usize>, key: &str| counts.get(label(node, key)).copied().unwrap_or_default();
-            (given(&zones, ZONE), given(&types, MACHINE_TYPE), node.name().to_owned())
+            (given(&zones, ZONE), given(&types, MACHINE_TYPE))
         };
         let Some(next) = left.iter().enumerate().min_by_key(|(_, node)| rank(node)).map(|(index, _)| index) else { break };
         let node = left.remove(next);

@@ -7,7 +7,7 @@ pub(super) fn parse_selector(text: &str) -> Result<LabelSelector, String> {
     let parts = split_outside_brackets(text);
     let requirements = parts.iter().map(|part| requirement(part.trim()));
     let match_expressions = requirements.collect::<Option<Vec<_>>>().filter(|list| !list.is_empty()).ok_or_else(|| {
-        format!("{text:?} is no label selector; write key=value, key!=value, key in (a,b), key or !key, with commas between")
+        format!("{text:?} is not a label selector; write key=value, key!=value, key in (a,b), key or !key, with commas between")
     })?;
     Ok(LabelSelector { match_expressions, ..LabelSelector::default() })
 }

@@ -1,10 +1,11 @@
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::canary::selector::parse_selector;
 use crate::health::HealthProbes;
 use crate::ids::{NodeName, PoolName};
+use crate::parse::{duration, number, one_or_many, read_yaml};
 
 /// The only pool that can give nodes away: a node may be in one custom pool, and in `worker` at the same time.
 const SOURCE: &str = "worker";
@@ -32,9 +33,10 @@ pub struct CanarySpec {
     #[serde(default = "source_pool")]
     pub pool: PoolName,
     /// The waves, in the order in which they are let go; the rest of the pool follows them.
+    #[serde(deserialize_with = "one_or_many")]
     pub waves: Vec<WaveSpec>,
     /// How long a wave is watched before the next one follows.
-    #[serde(default = "usual_soak")]
+    #[serde(default = "usual_soak", deserialize_with = "minutes")]
     pub soak_minutes: u32,
     /// What is asked, besides the cluster itself, before the next wave follows.
     #[serde(default, skip_serializing_if = "HealthProbes::is_empty")]
@@ -62,9 +64,9 @@ pub struct WaveSpec {
 #[serde(rename_all = "snake_case")]
 pub enum WaveSelect {
     /// So many of a hundred nodes of the pool, rounded up, spread over zones and machine types.
-    Percent(u8),
+    Percent(#[serde(deserialize_with = "percent")] u8),
     /// These.
-    Nodes(Vec<NodeName>),
+    Nodes(#[serde(deserialize_with = "one_or_many")] Vec<NodeName>),
     /// Those that a label selector selects: `zone=a,!gpu`.
     Labels(String),
 }
@@ -84,10 +86,10 @@ pub enum OnFailure {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum SpecError {
     /// The file is not one.
-    #[error("the canary file cannot be read: {0}; its form is in docs/canary.md")]
+    #[error("{0}")]
     File(String),
     /// The flag is not one.
-    #[error("{item:?} is no wave: {cause}; write --canary canary=10%,second=30%")]
+    #[error("{item:?} is not a canary wave: {cause}")]
     Flag {
         /// The part that was given.
         item: String,
@@ -95,8 +97,13 @@ pub enum SpecError {
         cause: String,
     },
     /// It asks for something that can't be.
-    #[error("the canary waves cannot be: {0}; correct that and plan again")]
+    #[error("the canary waves can't be formed: {}{}", .0, advice(.0))]
     Wrong(String),
+}
+
+/// Some causes say what to write.
+fn advice(cause: &str) -> &'static str {
+    if cause.contains("; ") { "" } else { "; correct that and plan again" }
 }
 
 fn source_pool() -> PoolName {
@@ -110,12 +117,10 @@ fn usual_soak() -> u32 {
 impl CanarySpec {
     /// Reads a file, in the form that docs/canary.md shows, and checks it.
     pub fn parse(yaml: &str) -> Result<Self, SpecError> {
-        let spec: Self = serde_saphyr::from_str(yaml).map_err(|error| SpecError::File(first_line(&error.to_string())))?;
-        spec.check()?;
-        Ok(spec)
+        read_yaml::<Self>(yaml).map_err(SpecError::File)?.checked()
     }
 
-    /// Reads a flag, and checks it: `canary=10%,second=worker-3+worker-4,third=zone=b`.
+    /// Reads a flag, and checks it: `canary=10%,second=worker-3+worker-4,third=zone=b`, or `10%` for one wave.
     pub fn from_flag(text: &str) -> Result<Self, SpecError> {
         let waves = text.split(',').map(|item| wave_of_flag(item.trim())).collect::<Result<Vec<_>, _>>()?;
         let spec = Self {
@@ -125,8 +130,16 @@ impl CanarySpec {
             probes: HealthProbes::default(),
             on_failure: OnFailure::default(),
         };
-        spec.check()?;
-        Ok(spec)
+        spec.checked()
+    }
+
+    /// Names of waves become names of pools, which are in small letters.
+    fn checked(mut self) -> Result<Self, SpecError> {
+        for wave in &mut self.waves {
+            wave.name = wave.name.trim().to_lowercase();
+        }
+        self.check()?;
+        Ok(self)
     }
 
     /// Refuses what can be seen to be wrong without a look at the cluster.
@@ -139,11 +152,11 @@ impl CanarySpec {
             return Err(SpecError::Wrong(cause));
         }
         if self.waves.is_empty() || self.waves.len() > MOST_WAVES {
-            return Err(SpecError::Wrong(format!("there are {} waves, between 1 and {MOST_WAVES} make sense", self.waves.len())));
+            return Err(SpecError::Wrong(format!("there are {} waves, 1 to {MOST_WAVES} are allowed", self.waves.len())));
         }
         if self.soak_minutes > LONGEST_SOAK_MINUTES {
             let minutes = self.soak_minutes;
-            let cause = format!("a soak of {minutes} min is longer than {LONGEST_SOAK_MINUTES} min, while all other pools wait");
+            let cause = format!("a soak of {minutes} min is too long, at most {LONGEST_SOAK_MINUTES} min are allowed");
             return Err(SpecError::Wrong(cause));
         }
         let mut names = BTreeSet::new();
@@ -186,7 +199,7 @@ impl WaveSpec {
         }
         match &self.select {
             WaveSelect::Percent(share) if (1..=100).contains(share) => Ok(()),
-            WaveSelect::Percent(share) => Err(format!("{share}% is no share of a pool, 1% to 100% are")),
+            WaveSelect::Percent(share) => Err(format!("{share}% is not a share of a pool; write 1% to 100%")),
             WaveSelect::Nodes(nodes) if nodes.is_empty() => Err("it lists no nodes".to_owned()),
             WaveSelect::Nodes(_) => Ok(()),
             WaveSelect::Labels(selector) => parse_selector(selector).map(drop),
@@ -200,7 +213,7 @@ fn check_name(name: &str) -> Result<(), String> {
     let edge = |c: Option<char>| c.is_some_and(|c| c.is_ascii_lowercase() || c.is_ascii_digit());
     let ends_well = edge(name.chars().next()) && edge(name.chars().last());
     if name.len() > LONGEST_NAME || !ends_well || !name.chars().all(allowed) {
-        return Err(format!("its name must be up to {LONGEST_NAME} small letters, digits and inner dashes"));
+        return Err(format!("its name must be up to {LONGEST_NAME} lowercase letters, digits and inner dashes"));
     }
     Ok(())
 }
@@ -213,22 +226,49 @@ fn check_limit(limit: &str) -> Result<(), String> {
     }
 }
 
+/// The wave of a flag that names none: `--canary 10%`.
+const USUAL_NAME: &str = "canary";
+
 fn wave_of_flag(item: &str) -> Result<WaveSpec, SpecError> {
     let wrong = |cause: String| SpecError::Flag { item: item.to_owned(), cause };
-    let (name, which) = item.split_once('=').ok_or_else(|| wrong("it does not say which nodes".to_owned()))?;
-    let select = if let Some(share) = which.strip_suffix('%') {
-        WaveSelect::Percent(share.parse().map_err(|error| wrong(format!("{share:?} is no number of percent: {error}")))?)
+    let (name, which) = match item.split_once('=') {
+        Some((name, which)) => (name.trim(), which.trim()),
+        None if item.ends_with('%') => (USUAL_NAME, item),
+        None => {
+            return Err(wrong(format!(
+                "it does not say which nodes; write {USUAL_NAME}={item}, and + between nodes of one wave"
+            )));
+        }
+    };
+    let select = if which.ends_with('%') {
+        WaveSelect::Percent(share(which).map_err(wrong)?)
+    } else if !which.is_empty() && which.chars().all(|c| c.is_ascii_digit()) {
+        return Err(wrong(format!("{which} is not the name of a node; write {name}={which}% for a share of the pool")));
     } else if which.contains('=') {
         WaveSelect::Labels(which.to_owned())
     } else {
-        WaveSelect::Nodes(which.split('+').filter(|node| !node.is_empty()).map(NodeName::from).collect())
+        WaveSelect::Nodes(which.split('+').map(str::trim).filter(|node| !node.is_empty()).map(NodeName::from).collect())
     };
     Ok(WaveSpec { name: name.to_owned(), select, max_unavailable: None })
 }
 
-/// Parsers show the text around a mistake over several lines; an error is one.
-fn first_line(text: &str) -> String {
-    text.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default().to_owned()
+/// `10`, `10%`; whether it is a share of a pool is checked later, with the name of the wave.
+fn share(text: &str) -> Result<u8, String> {
+    let number = text.trim_end_matches(['%', ' ']);
+    number.parse().map_err(|_| format!("{text} is not a share of a pool; write 1% to 100%"))
+}
+
+fn percent<'de, D: Deserializer<'de>>(from: D) -> Result<u8, D::Error> {
+    number(from, share)
+}
+
+/// Minutes, as a number or as a duration: `45`, `45m`, `1 hour`.
+fn minutes<'de, D: Deserializer<'de>>(from: D) -> Result<u32, D::Error> {
+    let read = |text: &str| match text.parse() {
+        Ok(minutes) => Ok(minutes),
+        Err(_) => u32::try_from(duration(text)?.as_secs() / 60).map_err(|_| format!("{text} is too long")),
+    };
+    number(from, read)
 }
 
 #[cfg(test)]
@@ -270,17 +310,40 @@ probes:
             let error = CanarySpec::from_flag(flag).unwrap_err().to_string();
             assert!(error.contains(expect), "{flag}: {error}");
         };
-        check("canary", "\"canary\" is no wave: it does not say which nodes");
-        check("canary=300%", "is no number of percent");
-        check("canary=0%", "0% is no share of a pool");
-        check("canary=101%", "101% is no share of a pool");
+        check(
+            "worker-3",
+            "\"worker-3\" is not a canary wave: it does not say which nodes; write canary=worker-3, and + between nodes of one wave",
+        );
+        check("canary=10", "10 is not the name of a node; write canary=10% for a share of the pool");
+        check("canary=300%", "300% is not a share of a pool; write 1% to 100%");
+        check("canary=0%", "0% is not a share of a pool");
+        check("canary=101%", "101% is not a share of a pool");
         check("a=60%,b=50%", "the waves ask for 110% of the pool");
         check("a=10%,a=20%", "there are two waves named a");
         check("a=n1+n2,b=n2", "node n2 is listed twice");
         check("a=", "it lists no nodes");
-        check("Canary=10%", "small letters");
-        check("-a=10%", "small letters");
-        check("a=zone=(b", "no label selector");
+        check("my canary=10%", "lowercase letters");
+        check("-a=10%", "lowercase letters");
+        check("a=zone=(b", "label selector");
+    }
+
+    #[test]
+    fn a_flag_is_read_as_people_write_it() {
+        let check = |text: &str, expect: &str| assert_eq!(CanarySpec::from_flag(text), CanarySpec::from_flag(expect), "{text}");
+        check("canary = 10%, second = 30 %", "canary=10%,second=30%");
+        check("10%", "canary=10%");
+        check("Canary=10%", "canary=10%");
+        check("a = worker-3 + worker-4", "a=worker-3+worker-4");
+    }
+
+    #[test]
+    fn a_file_is_read_as_people_write_it() {
+        let expect =
+            CanarySpec::parse("soak_minutes: 45\nwaves:\n- {name: a, select: {percent: 10}}\n- {name: b, select: {nodes: [x]}}");
+        let lenient = "soak_minutes: 45 min\nwaves:\n- {name: A, select: {percent: 10%}}\n- {name: b, select: {nodes: x}}";
+        assert_eq!(CanarySpec::parse(lenient), expect);
+        let one = CanarySpec::parse("waves: {name: canary, select: {percent: '10'}}");
+        assert_eq!(one, CanarySpec::from_flag("canary=10%"));
     }
 
     #[test]
@@ -289,8 +352,13 @@ probes:
             let error = CanarySpec::parse(yaml).unwrap_err().to_string();
             assert!(error.contains(expect), "{yaml}: {error}");
         };
-        check("waves: [{name: a, select: {percent: 10}}]\nsoak_minute: 5", "soak_minute");
-        check("waves: [{name: a, select: {percent: 300}}]", "cannot be read");
+        check(
+            "waves: [{name: a, select: {percent: 10}}]\nsoak_minute: 5",
+            "line 2: there is no field `soak_minute` here; did you mean `soak_minutes`?",
+        );
+        check("waves: [{name: a, select: {percent: 300}}]", "line 1: 300 is not a share of a pool; write 1% to 100%");
+        check("waves: [{name: a, select: {share: 30}}]", "\"share\" is not known here; known are percent, nodes, labels");
+        check("", "it is empty");
         check("waves: []", "there are 0 waves");
         check("pool: infra\nwaves: [{name: a, select: {percent: 10}}]", "may not be in two custom pools");
         check("waves: [{name: a, select: {percent: 10}, max_unavailable: 0}]", "max_unavailable");

@@ -5,6 +5,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use crate::cluster::Cluster;
 use crate::ids::{NodeName, PoolName, RenderedConfig};
 use crate::image_mode::ImageMode;
+use crate::plural::count;
 use crate::views::{LabelSelector, MachineConfigPool, Node, Requirement, View as _};
 
 /// Names the run that made a pool or cordoned a node.
@@ -68,7 +69,7 @@ impl Wave {
         let nodes: Vec<&str> = self.nodes.iter().map(|node| node.name.as_str()).collect();
         format!(
             "once pools {pool} and {source} are unpaused and updated: oc label node {nodes} {label}- ; wait until `oc get mcp {pool}` \
-             counts 0 machines; oc delete mcp {pool}",
+             shows 0 machines; oc delete mcp {pool}",
             pool = self.pool,
             source = self.source,
             nodes = nodes.join(" "),
@@ -135,7 +136,7 @@ impl Activity for CreateWavePool {
     type Output = WavePool;
 
     fn summary(&self) -> String {
-        format!("create pool {} for {} nodes", self.wave.pool, self.wave.nodes.len())
+        format!("create pool {} for {}", self.wave.pool, count(self.wave.nodes.len(), "node"))
     }
 
     fn requests(&self) -> Vec<String> {
@@ -170,7 +171,7 @@ fn check_own(pool: &MachineConfigPool, wave: &Wave, owner: &str) -> Result<(), S
     match pool.annotation(OWNER) {
         Some(by) if by == owner => {}
         Some(by) => return Err(format!("pool {name} belongs to {by}; end that run, or give the wave another name")),
-        None => return Err(format!("pool {name} exists and is somebody else's; give the wave another name")),
+        None => return Err(format!("pool {name} exists and was not created by windlass; give the wave another name")),
     }
     let same = pool.spec.machine_config_selector.as_ref() == Some(&wave.config_selector())
         && pool.spec.node_selector.as_ref() == Some(&wave.node_selector());
@@ -224,7 +225,7 @@ mod tests {
         check(&|_| {}, "");
         check(
             &|pool| drop(pool.metadata.annotations.take()),
-            "pool workerpool-canary exists and is somebody else's; give the wave another name",
+            "pool workerpool-canary exists and was not created by windlass; give the wave another name",
         );
         check(
             &|pool| drop(pool.metadata.annotations.get_or_insert_default().insert(OWNER.to_owned(), "windlass/2".to_owned())),

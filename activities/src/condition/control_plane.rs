@@ -57,7 +57,7 @@ pub fn control_plane_done(snapshot: &Snapshot, release: &Release) -> Verdict {
     }
     Verdict::from_reasons(reasons, || {
         let pools: Vec<String> = pools.iter().map(|pool| format!("pool {pool}")).collect();
-        format!("{wanted} applied: {} operators and {} are at it", operators().count(), pools.join(", "))
+        format!("{wanted} applied: {} operators and {} are up to date", operators().count(), pools.join(", "))
     })
 }
 
@@ -80,8 +80,8 @@ fn not_ours(version: &ClusterVersion, release: &Release) -> Option<Verdict> {
         None => "no update".to_owned(),
     };
     let message = format!(
-        "somebody else changed the wished update: spec.desiredUpdate now names {}, this run asked for {}; \
-         find out who, then start a new run",
+        "the update was changed outside this run: spec.desiredUpdate now names {}, this run requested {}; \
+         find out who changed it, then start a new run",
         other.trim(),
         wish(release)
     );
@@ -95,7 +95,7 @@ fn wish(release: &Release) -> String {
 fn not_accepted(version: &ClusterVersion, release: &Release, snapshot: &Snapshot) -> Option<Verdict> {
     const SUBJECT: &str = "the update";
     if !version.is_observed() {
-        return Some(Verdict::not_yet(Reason::waiting(SUBJECT, "has not been looked at by the cluster-version operator yet")));
+        return Some(Verdict::not_yet(Reason::waiting(SUBJECT, "has not been observed by the cluster-version operator yet")));
     }
     if version.status.desired.image == release.image {
         return None;
@@ -109,7 +109,7 @@ fn not_accepted(version: &ClusterVersion, release: &Release, snapshot: &Snapshot
     let Refusal { outlook, cause } = refusal(refused);
     let (what, concern) = match outlook {
         Outlook::Passes => (format!("is not accepted yet: {cause}"), Concern::Waiting),
-        Outlook::Retried => (format!("is not accepted yet, the cluster tries again: {cause}"), Concern::Broken),
+        Outlook::Retried => (format!("is not accepted yet, the cluster is retrying: {cause}"), Concern::Broken),
         Outlook::Final if lasted < REFUSAL_LIMIT => (format!("is refused so far: {cause}"), Concern::Broken),
         Outlook::Final => return Some(refused_for_good(refused, release)),
     };
@@ -118,7 +118,7 @@ fn not_accepted(version: &ClusterVersion, release: &Release, snapshot: &Snapshot
 
 fn refused_for_good(refused: &Condition, release: &Release) -> Verdict {
     let (release, reason, cause) = (release.title(), &refused.reason, refusal(refused).cause);
-    let message = format!("the cluster refuses the update to {release} ({reason}): {cause}; remove the cause, then retry");
+    let message = format!("the cluster refuses the update to {release} ({reason}): {cause}; fix the cause, then retry");
     Verdict::Failed { code: "update-refused", message }
 }
 
@@ -137,8 +137,8 @@ pub fn acceptance_limit(version: &ClusterVersion, release: &Release, now: Timest
     let is_at_it = fetching.is_some_and(|since| now.since(since) < UNHEARD_LIMIT);
     let limit = if is_at_it { PREPARATION_LIMIT } else { UNHEARD_LIMIT };
     let message = format!(
-        "the cluster did not take up the update to {} within {} min and stays at {}; \
-         look at the cluster-version operator's log, then retry",
+        "the cluster did not start the update to {} within {} min and is still at {}; \
+         check `oc -n openshift-cluster-version logs deployment/cluster-version-operator`, then retry",
         release.title(),
         limit.as_secs() / 60,
         version.status.desired.version
@@ -163,7 +163,7 @@ fn progress_of(version: &ClusterVersion, release: &Release) -> Vec<Reason> {
             let told = progressing.map_or("no progress reported", |condition| condition.explanation());
             reasons.push(Reason::waiting(SUBJECT, format!("is under way: {told}")).since(since));
         }
-        None => reasons.push(Reason::waiting(SUBJECT, "is accepted and has not begun")),
+        None => reasons.push(Reason::waiting(SUBJECT, "is accepted but has not started")),
     }
     let failing = version.condition("Failing");
     if let Some(failing) = failing.filter(|failing| failing.status == Status::True) {
@@ -213,14 +213,14 @@ mod tests {
 
     #[test]
     fn done_is_version_operators_and_master_pool() {
-        check(|_| {}, "4.17.9 applied: 4 operators and pool master are at it");
+        check(|_| {}, "4.17.9 applied: 4 operators and pool master are up to date");
     }
 
     #[test]
     fn every_part_of_the_predicate_counts() {
         check(
             |snapshot| version(snapshot, |version| version.metadata.generation = Some(100)),
-            "the update has not been looked at by the cluster-version operator yet",
+            "the update has not been observed by the cluster-version operator yet",
         );
         check(
             |snapshot| say(snapshot, "Progressing", Status::True, "", "Working towards 4.17.9: 2 of 900 done"),
@@ -264,7 +264,7 @@ mod tests {
                 std::sync::Arc::make_mut(&mut snapshot.operators).insert("aro".to_owned(), std::sync::Arc::new(aro));
             }
         };
-        check(with_aro(true), "4.17.9 applied: 4 operators and pool master are at it");
+        check(with_aro(true), "4.17.9 applied: 4 operators and pool master are up to date");
         // Without owners nothing tells them apart.
         check(with_aro(false), "1 of 5 operators are not at 4.17.9 yet, among them aro");
     }
@@ -284,14 +284,14 @@ mod tests {
                 std::sync::Arc::make_mut(&mut snapshot.pools).insert("arbiter".to_owned(), std::sync::Arc::new(arbiter));
             }
         };
-        check(arbiter(|_| {}), "4.17.9 applied: 4 operators and pool master, pool arbiter are at it");
+        check(arbiter(|_| {}), "4.17.9 applied: 4 operators and pool master, pool arbiter are up to date");
         check(
             arbiter(|pool| pool.status.updated_machine_count = 0),
             "pool arbiter is moving to rendered-worker-r0: 0 of 2 nodes updated, 2 ready (since 2026-03-01 10:00:00Z)",
         );
         check(
             arbiter(|pool| pool.spec.paused = true),
-            "pool arbiter is paused and will not move; somebody paused it again, unpause it and retry",
+            "pool arbiter is paused and will not update; find out who paused it, unpause it, then retry",
         );
     }
 
@@ -342,16 +342,17 @@ mod tests {
         check(refused(59, reason, wrong), "!! the update is refused so far: it is 4.17.8 (since 2026-03-01 11:59:01Z)");
         check(
             refused(61, reason, wrong),
-            "the cluster refuses the update to 4.17.9 (VerifyPayloadVersion): it is 4.17.8; remove the cause, then retry",
+            "the cluster refuses the update to 4.17.9 (VerifyPayloadVersion): it is 4.17.8; fix the cause, then retry",
         );
         check(
             refused(600, "RetrievePayload", "deadline exceeded"),
-            "!! the update is not accepted yet, the cluster tries again: deadline exceeded (since 2026-03-01 11:50:00Z)",
+            "!! the update is not accepted yet, the cluster is retrying: deadline exceeded (since 2026-03-01 11:50:00Z)",
         );
         let backup = "Precondition \"EtcdRecentBackup\" failed because of \"UpgradeBackupInProgress\": backup is running";
         check(
             refused(600, "PreconditionChecks", backup),
-            "the update is not accepted yet: the cluster first takes a backup of etcd: backup is running (since 2026-03-01 11:50:00Z)",
+            "the update is not accepted yet: the cluster is taking an etcd backup first: backup is running \
+             (since 2026-03-01 11:50:00Z)",
         );
         check(not_taken_up, "the update is being checked: ");
     }
@@ -366,13 +367,13 @@ mod tests {
                 });
             },
             &format!(
-                "somebody else changed the wished update: spec.desiredUpdate now names 4.17.10, this run asked for 4.17.9 \
-                 {digest}; find out who, then start a new run"
+                "the update was changed outside this run: spec.desiredUpdate now names 4.17.10, this run requested 4.17.9 \
+                 {digest}; find out who changed it, then start a new run"
             ),
         );
         check(
             |snapshot| version(snapshot, |version| version.spec.desired_update = None),
-            "4.17.9 applied: 4 operators and pool master are at it",
+            "4.17.9 applied: 4 operators and pool master are up to date",
         );
         check(
             |snapshot| {
@@ -380,8 +381,8 @@ mod tests {
                 version(snapshot, |version| version.spec.desired_update = None);
             },
             &format!(
-                "somebody else changed the wished update: spec.desiredUpdate now names no update, this run asked for 4.17.9 \
-                 {digest}; find out who, then start a new run"
+                "the update was changed outside this run: spec.desiredUpdate now names no update, this run requested 4.17.9 \
+                 {digest}; find out who changed it, then start a new run"
             ),
         );
     }
@@ -395,7 +396,7 @@ mod tests {
                     version.status.history.insert(0, newer);
                 });
             },
-            "the update is accepted and has not begun",
+            "the update is accepted but has not started",
         );
     }
 }

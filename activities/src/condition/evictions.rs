@@ -1,5 +1,5 @@
 //! What keeps the last pods on a node that is being drained. Source: the eviction API, and the drain rules of the machine-config
-//! operator, which says nothing for an hour and then retries for ever.
+//! operator, which says nothing for an hour and then retries indefinitely.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +11,7 @@ use super::{Concern, Reason};
 use crate::ids::NodeName;
 use crate::views::{Budget, Pod, View};
 
-/// A drain that lasts longer is said to be slow even if nothing is found that holds it: most end within two to four minutes.
+/// A drain that lasts longer is reported as slow even if nothing is found that blocks it: most end within two to four minutes.
 const SLOW_DRAIN: Duration = Duration::from_secs(10 * 60);
 
 /// How long a pod may take beyond the time that it was given to end.
@@ -23,54 +23,56 @@ const NAMED: usize = 3;
 /// What was found on a node.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Evictions {
-    /// What holds the drain up, if anything does.
-    pub reason: Option<Reason>,
-    /// The budgets and pods, if nothing else holds the drain up.
+    /// What blocks the drain, one cause each.
+    pub reasons: Vec<Reason>,
+    /// The budgets and pods, if nothing else blocks the drain.
     pub held: Option<HeldPods>,
     /// When a pod that is ending now would be ending for too long.
     pub look_again_at: Option<Timestamp>,
 }
 
-/// Pods that the same budgets hold; two budgets on one pod make every eviction of it fail.
+/// Pods that the same budgets protect; two budgets on one pod make every eviction of it fail.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HeldPods {
     /// The budgets, as `namespace/name`.
     pub budgets: Vec<String>,
-    /// The budgets with their counts.
-    described: Vec<String>,
     /// The pods, as `namespace/name`.
     pub pods: Vec<String>,
+    /// How the budget counts, or why it can't.
+    state: String,
+    /// What lets the pods go.
+    remedy: String,
 }
 
 impl fmt::Display for HeldPods {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let pods = named(&self.pods);
-        match self.described.as_slice() {
-            [budget] => write!(f, "budget {budget} allows no disruption of {pods}"),
-            several => write!(f, "{} budgets ({}) are on {pods}, so that no eviction works", several.len(), several.join(", ")),
+        let pods = named("pod", &self.pods);
+        match self.budgets.as_slice() {
+            [budget] => write!(f, "PDB {budget} allows no eviction of {pods} ({})", self.state),
+            several => write!(f, "PDBs {} all cover {pods}, so every eviction fails", several.join(", ")),
         }
     }
 }
 
+impl HeldPods {
+    /// The reason of a drain that these pods block.
+    fn reason(&self, subject: String, verb: &str) -> Reason {
+        let namespace = self.budgets.first().and_then(|budget| budget.split_once('/')).map_or("", |(namespace, _)| namespace);
+        Reason::waiting(subject, format!("{verb} not drain: {self}"))
+            .look(format!("oc -n {namespace} get pdb,pods -o wide"))
+            .remedy(self.remedy.clone())
+    }
+}
+
 /// Several nodes that do not drain because of the same budgets.
-pub fn held_together(drains: &[(&NodeName, &HeldPods, Timestamp)], now: Timestamp) -> Option<Reason> {
+pub fn held_together(drains: &[(&NodeName, &HeldPods, Timestamp)]) -> Option<Reason> {
     let (first, held, _) = drains.first()?;
     let since = drains.iter().map(|(_, _, since)| *since).min()?;
     let nodes: Vec<String> = drains.iter().map(|(node, _, _)| node.to_string()).collect();
     let pods = drains.iter().flat_map(|(_, held, _)| held.pods.iter().cloned()).collect();
     let all = HeldPods { pods, ..(*held).clone() };
-    let what = format!("{}: {all}", drained("do", since, now));
     let concern = Concern::BlockedDrain((*first).clone());
-    Some(Reason::waiting(format!("nodes {}", named(&nodes)), what).since(Some(since)).graded(concern))
-}
-
-/// `does not drain`, and for how long if that is hours.
-fn drained(verb: &str, since: Timestamp, now: Timestamp) -> String {
-    match now.since(since).as_secs() / 3600 {
-        0 => format!("{verb} not drain"),
-        1 => format!("still {verb} not drain after 1 hour"),
-        hours => format!("still {verb} not drain after {hours} hours"),
-    }
+    Some(all.reason(named("node", &nodes), "do").since(Some(since)).graded(concern))
 }
 
 /// What of these pods and budgets keeps a node from draining since then.
@@ -79,26 +81,23 @@ pub fn evictions(node: &NodeName, since: Timestamp, pods: &[Pod], budgets: &[Bud
     let left: Vec<&Pod> = pods.iter().filter(here).collect();
     let ending = left.iter().filter_map(|pod| deadline(pod));
     let look_again_at = ending.filter(|at| *at > now).min();
+    let subject = || format!("node {node}");
     let mut held = held(&left, budgets);
-    let causes: Vec<String> = held.iter().map(ToString::to_string).chain(stuck(&left, now)).collect();
-    let subject = format!("node {node}");
-    let reason = match (causes.as_slice(), left.as_slice()) {
-        ([], []) => None,
-        ([], [first, ..]) => (now.since(since) >= SLOW_DRAIN).then(|| {
-            let what = format!("drains slowly: {} pods are left, among them {}", left.len(), full_name(*first));
-            Reason::waiting(subject, what).since(Some(since)).graded(Concern::Slow)
-        }),
-        (causes, left) => {
-            let count = if left.len() == 1 { "1 pod is left".to_owned() } else { format!("{} pods are left", left.len()) };
-            let what = format!("{}: {count}, {}", drained("does", since, now), causes.join(", "));
-            Some(Reason::waiting(subject, what).since(Some(since)).graded(Concern::BlockedDrain(node.clone())))
-        }
-    };
-    let held = held.pop().filter(|_| causes.len() == 1);
-    Evictions { reason, held, look_again_at }
+    let causes = held.iter().map(|held| held.reason(subject(), "does")).chain(stuck(subject(), &left, now));
+    let blocked = |reason: Reason| reason.since(Some(since)).graded(Concern::BlockedDrain(node.clone()));
+    let mut reasons: Vec<Reason> = causes.map(blocked).collect();
+    let held = held.pop().filter(|_| reasons.len() == 1);
+    if reasons.is_empty() && !left.is_empty() && now.since(since) >= SLOW_DRAIN {
+        let names: Vec<String> = left.iter().map(|pod| full_name(*pod)).collect();
+        let is = if names.len() == 1 { "is" } else { "are" };
+        let what = format!("drains slowly: {} {is} still on it", named("pod", &names));
+        let look = format!("oc get pods -A -o wide --field-selector spec.nodeName={node}");
+        reasons.push(Reason::waiting(subject(), what).since(Some(since)).graded(Concern::Slow).look(look));
+    }
+    Evictions { reasons, held, look_again_at }
 }
 
-/// The namespaces in which budgets may hold pods of a node.
+/// The namespaces in which budgets may protect pods of a node.
 pub fn namespaces_left<'a>(node: &NodeName, pods: &'a [Pod]) -> Vec<&'a str> {
     let here = |pod: &&Pod| pod.spec.node_name.as_deref() == Some(node.as_str()) && pod.must_be_evicted();
     let mut namespaces: Vec<&str> = pods.iter().filter(here).map(View::namespace_name).collect();
@@ -107,7 +106,7 @@ pub fn namespaces_left<'a>(node: &NodeName, pods: &'a [Pod]) -> Vec<&'a str> {
     namespaces
 }
 
-/// Budgets that hold some of the pods; two on one pod make every eviction of it fail.
+/// Budgets that protect some of the pods; two on one pod make every eviction of it fail.
 fn held(left: &[&Pod], budgets: &[Budget]) -> Vec<HeldPods> {
     let mut held: BTreeMap<Vec<String>, HeldPods> = BTreeMap::new();
     for pod in left {
@@ -115,37 +114,54 @@ fn held(left: &[&Pod], budgets: &[Budget]) -> Vec<HeldPods> {
         let on_it: Vec<&Budget> = on_it.filter(|budget| budget.covers(pod.metadata.labels.as_ref())).collect();
         if on_it.len() > 1 || on_it.iter().any(|budget| budget.blocks_now()) {
             let budgets: Vec<String> = on_it.iter().map(|budget| full_name(*budget)).collect();
-            let described = || on_it.iter().map(|budget| described(budget)).collect();
-            let new = || HeldPods { budgets: budgets.clone(), described: described(), pods: Vec::new() };
+            let new = || {
+                let (state, remedy) = described(&on_it);
+                HeldPods { budgets: budgets.clone(), pods: Vec::new(), state, remedy }
+            };
             held.entry(budgets.clone()).or_insert_with(new).pods.push(full_name(*pod));
         }
     }
     held.into_values().collect()
 }
 
-fn described(budget: &Budget) -> String {
-    let status = &budget.status;
+/// How a budget counts, and what lets its pods go.
+fn described(budgets: &[&Budget]) -> (String, String) {
+    let [budget] = budgets else {
+        return (String::new(), "keep only one PDB for these pods: a pod with two can't be evicted".to_owned());
+    };
     if let Some(why) = budget.sync_failure() {
-        return format!("{} (its pods can't be counted, which lasts until it is corrected: {why})", full_name(budget));
+        let remedy = "correct the PDB's selector, or the workload that it covers".to_owned();
+        return (format!("it can't count its pods: {why}"), remedy);
     }
-    let lasting = if budget.blocks_for_ever() { ", which lasts until it or the number of replicas is changed" } else { "" };
-    format!("{} ({} healthy, {} must stay{lasting})", full_name(budget), status.current_healthy, status.desired_healthy)
+    let status = &budget.status;
+    let state = format!("{} healthy, {} required", status.current_healthy, status.desired_healthy);
+    let relax = format!("relax the PDB (oc -n {} edit pdb {})", budget.namespace_name(), budget.name());
+    let remedy = if budget.blocks_for_ever() {
+        format!("{relax}, or add a replica that can run on another node: as it is, the PDB never allows an eviction")
+    } else {
+        format!("get the PDB's other pods healthy, or {relax}")
+    };
+    (state, remedy)
 }
 
 /// Pods that were told to end and do not.
-fn stuck(left: &[&Pod], now: Timestamp) -> Option<String> {
-    let late = |pod: &&&Pod| deadline(pod).is_some_and(|at| at <= now);
-    let pods: Vec<String> = left
+fn stuck(subject: String, left: &[&Pod], now: Timestamp) -> Option<Reason> {
+    let late = left.iter().filter(|pod| deadline(pod).is_some_and(|at| at <= now));
+    let late: Vec<&Pod> = late.copied().collect();
+    let first = late.first()?;
+    let pods: Vec<String> = late
         .iter()
-        .filter(late)
         .map(|pod| {
             let finalizers = pod.metadata.finalizers.as_deref().unwrap_or_default();
             let held = if finalizers.is_empty() { String::new() } else { format!(" (finalizers {})", finalizers.join(", ")) };
             format!("{}{held}", full_name(*pod))
         })
         .collect();
-    let minutes = STUCK.as_secs() / 60;
-    (!pods.is_empty()).then(|| format!("{} should have ended more than {minutes} min ago and is still there", named(&pods)))
+    let (is, minutes) = (if pods.len() == 1 { "is" } else { "are" }, STUCK.as_secs() / 60);
+    let what =
+        format!("does not drain: {} {is} still terminating, {minutes} min or more past the grace period", named("pod", &pods));
+    let reason = Reason::waiting(subject, what).look(format!("oc -n {} describe pod {}", first.namespace_name(), first.name()));
+    Some(reason.remedy("find out what keeps the pod: a finalizer, a volume that doesn't unmount, or the node's kubelet"))
 }
 
 /// When a pod that was told to end is stuck: the server's time of deletion has the pod's grace in it.
@@ -154,9 +170,12 @@ fn deadline(pod: &Pod) -> Option<Timestamp> {
     Some(crate::views::timestamp(ends).plus(STUCK))
 }
 
-fn named(pods: &[String]) -> String {
-    let first = pods.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
-    if pods.len() > NAMED { format!("{first} and {} more", pods.len() - NAMED) } else { first }
+/// `pod a`, `pods a, b, c and 2 more`.
+fn named(kind: &str, names: &[String]) -> String {
+    let first = names.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
+    let plural = if names.len() == 1 { "" } else { "s" };
+    let more = if names.len() > NAMED { format!(" and {} more", names.len() - NAMED) } else { String::new() };
+    format!("{kind}{plural} {first}{more}")
 }
 
 fn full_name<K: View>(object: &K) -> String {
@@ -204,8 +223,8 @@ mod tests {
     #[test]
     fn the_budget_and_the_pod_are_named_from_the_first_minute_on() {
         let check = |pods: &[Pod], budgets: &[Budget], minutes: i64, expect: &[&str]| {
-            let reason = look(pods, budgets, minutes).reason;
-            assert_eq!(reason.iter().map(ToString::to_string).collect::<Vec<_>>(), expect);
+            let reasons = look(pods, budgets, minutes).reasons;
+            assert_eq!(reasons.iter().map(ToString::to_string).collect::<Vec<_>>(), expect);
         };
         let cart = || pod("cart-1", "cart", "ReplicaSet");
         check(&[cart(), pod("log-1", "log", "DaemonSet")], &[budget("cart", 1, 3)], 1, &[]);
@@ -214,19 +233,15 @@ mod tests {
             &[cart(), pod("log-1", "log", "DaemonSet")],
             &[budget("cart", 0, 2)],
             1,
-            &[
-                "!! node worker-0 does not drain: 1 pod is left, budget shop/cart (2 healthy, 2 must stay) allows no disruption of \
-               shop/cart-1 (since 2026-03-01 11:59:00Z)",
-            ],
+            &["!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod shop/cart-1 (2 healthy, 2 required) \
+               (since 2026-03-01 11:59:00Z)"],
         );
         check(
             &[cart()],
             &[budget("cart", 0, 3)],
             1,
-            &[
-                "!! node worker-0 does not drain: 1 pod is left, budget shop/cart (3 healthy, 2 must stay, which lasts until it or the \
-               number of replicas is changed) allows no disruption of shop/cart-1 (since 2026-03-01 11:59:00Z)",
-            ],
+            &["!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod shop/cart-1 (3 healthy, 2 required) \
+               (since 2026-03-01 11:59:00Z)"],
         );
         let mut uncounted = budget("cart", 0, 0);
         uncounted.status.expected_pods = 0;
@@ -237,28 +252,26 @@ mod tests {
             &[uncounted],
             1,
             &[
-                "!! node worker-0 does not drain: 1 pod is left, budget shop/cart (its pods can't be counted, which lasts until it is \
-               corrected: found no controllers for pod \"cart-1\") allows no disruption of shop/cart-1 (since 2026-03-01 11:59:00Z)",
+                "!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod shop/cart-1 (it can't count its pods: found \
+               no controllers for pod \"cart-1\") (since 2026-03-01 11:59:00Z)",
             ],
         );
         check(
             &[cart()],
             &[budget("a", 1, 3), budget("b", 1, 3)],
             1,
-            &[
-                "!! node worker-0 does not drain: 1 pod is left, 2 budgets (shop/a (3 healthy, 2 must stay), shop/b (3 healthy, 2 must \
-               stay)) are on shop/cart-1, so that no eviction works (since 2026-03-01 11:59:00Z)",
-            ],
+            &["!! node worker-0 does not drain: PDBs shop/a, shop/b all cover pod shop/cart-1, so every eviction fails \
+               (since 2026-03-01 11:59:00Z)"],
         );
         let many: Vec<Pod> = (1..=5).map(|number| pod(&format!("cart-{number}"), "cart", "ReplicaSet")).collect();
-        let told = look(&many, &[budget("cart", 0, 2)], 1).reason.unwrap().what;
-        assert!(told.contains("5 pods are left") && told.contains("shop/cart-3 and 2 more"), "{told}");
+        let told = look(&many, &[budget("cart", 0, 2)], 1).reasons.remove(0).what;
+        assert!(told.contains("pods shop/cart-1, shop/cart-2, shop/cart-3 and 2 more"), "{told}");
         check(&[cart()], &[], 9, &[]);
         check(
             &[cart()],
             &[],
             11,
-            &["slow: node worker-0 drains slowly: 1 pods are left, among them shop/cart-1 (since 2026-03-01 11:49:00Z)"],
+            &["slow: node worker-0 drains slowly: pod shop/cart-1 is still on it (since 2026-03-01 11:49:00Z)"],
         );
     }
 
@@ -266,18 +279,38 @@ mod tests {
     fn a_pod_that_does_not_end_is_named_with_its_finalizers() {
         let check = |pod: Pod, expect: Option<&str>, again: Option<Timestamp>| {
             let found = look(&[pod], &[], 8);
-            assert_eq!(found.reason.map(|reason| reason.what).as_deref(), expect);
+            assert_eq!(found.reasons.first().map(|reason| reason.what.as_str()), expect);
             assert_eq!(found.look_again_at, again);
         };
         check(ending("cart-1", 4, &[]), None, Some(at(1)));
         check(
             ending("cart-1", 6, &["example.com/hold"]),
             Some(
-                "does not drain: 1 pod is left, shop/cart-1 (finalizers example.com/hold) should have ended more than 5 min ago and \
-                 is still there",
+                "does not drain: pod shop/cart-1 (finalizers example.com/hold) is still terminating, 5 min or more past \
+                 the grace period",
             ),
             None,
         );
+    }
+
+    #[test]
+    fn each_cause_has_a_line_a_command_to_look_and_a_remedy() {
+        let pods = [pod("cart-1", "cart", "ReplicaSet"), ending("till-1", 9, &[])];
+        let pods = pods.map(|mut pod| {
+            if pod.metadata.name.as_deref() == Some("till-1") {
+                pod.metadata.labels = None;
+            }
+            pod
+        });
+        let found = look(&pods, &[budget("cart", 0, 2)], 8);
+        let seen = |reason: &Reason| (reason.look.clone().unwrap_or_default(), reason.remedy.clone().unwrap_or_default());
+        let (looks, remedies): (Vec<_>, Vec<_>) = found.reasons.iter().map(seen).unzip();
+        assert_eq!(looks, ["oc -n shop get pdb,pods -o wide", "oc -n shop describe pod till-1"]);
+        assert!(
+            remedies[0].contains("relax the PDB (oc -n shop edit pdb cart)") && remedies[1].contains("finalizer"),
+            "{remedies:?}"
+        );
+        assert_eq!(found.held, None);
     }
 
     #[test]

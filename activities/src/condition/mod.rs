@@ -11,6 +11,7 @@ mod nodes;
 mod operators;
 mod pools;
 mod refusal;
+mod report;
 mod updates;
 mod verdict;
 
@@ -21,6 +22,7 @@ pub(crate) use nodes::{configuring, not_ready};
 pub use nodes::{drains_blocked, nodes_healthy};
 pub use operators::{operator_troubles, operators_healthy};
 pub use pools::{pool_paused, pool_rolled_out, pool_troubles};
+pub use report::{Finding, HELD_UP, NodeRollout, Phase, PoolRollout, Severity, WaitReport, rollouts};
 pub use updates::{offers_minor, updates_retrieved};
 pub use verdict::{Concern, Reason, Verdict, told};
 

@@ -21,6 +21,9 @@ pub fn nodes_healthy(snapshot: &Snapshot) -> Verdict {
 }
 
 fn not_settled(node: &Node) -> Option<Reason> {
+    if node.is_at_rest() {
+        return None;
+    }
     // What else happens to a Windows node is up to the operator that brought it.
     if node.is_windows() {
         return not_ready(node);
@@ -33,6 +36,9 @@ fn not_settled(node: &Node) -> Option<Reason> {
 
 /// Why a node is not ready, if it is not.
 pub(crate) fn not_ready(node: &Node) -> Option<Reason> {
+    if node.is_at_rest() {
+        return None;
+    }
     match node.condition("Ready") {
         Some(ready) if ready.status == Status::True => None,
         Some(ready) => {
@@ -44,7 +50,7 @@ pub(crate) fn not_ready(node: &Node) -> Option<Reason> {
 
 /// What the machine-config daemon still does on a node, if anything.
 pub(crate) fn configuring(node: &Node) -> Option<Reason> {
-    if node.is_windows() {
+    if node.is_at_rest() || node.is_windows() {
         return None;
     }
     let (current, desired) = (node.current_config(), node.desired_config());
@@ -57,14 +63,14 @@ pub(crate) fn configuring(node: &Node) -> Option<Reason> {
         }
         "Degraded" | "Unreconcilable" => {
             let cause = if cause.is_empty() { "no reason given" } else { cause };
-            let what = format!("cannot take its configuration: {cause}");
+            let what = format!("cannot apply its configuration: {cause}");
             Some(Reason::waiting(subject(node), what).graded(Concern::Broken))
         }
         "Done" if current == desired => None,
         "Done" if current.is_empty() => {
             Some(Reason::waiting(subject(node), "has no configuration yet; the machine-config daemon is setting it up"))
         }
-        "Done" => Some(Reason::waiting(subject(node), format!("has not begun to move from {current} to {desired}"))),
+        "Done" => Some(Reason::waiting(subject(node), format!("has not started to move from {current} to {desired}"))),
         "Rebooting" => Some(Reason::waiting(subject(node), format!("is rebooting into {desired}"))),
         "Working" if node.is_draining() => {
             let drained = Reason::waiting(subject(node), "is being drained").since(node.cordoned_at());
@@ -118,14 +124,14 @@ mod tests {
         check(&|node| node.status.conditions.clear(), "node worker-1 does not report whether it is ready");
         check(&annotate("state", "Working"), "node worker-1 is moving to rendered-worker-r0 (working)");
         check(&annotate("state", "Rebooting"), "node worker-1 is rebooting into rendered-worker-r0");
-        check(&annotate("state", "Degraded"), "!! node worker-1 cannot take its configuration: no reason given");
+        check(&annotate("state", "Degraded"), "!! node worker-1 cannot apply its configuration: no reason given");
         check(
             &annotate("currentConfig", ""),
             "node worker-1 has no configuration yet; the machine-config daemon is setting it up",
         );
         check(
             &annotate("desiredConfig", "rendered-worker-r1"),
-            "node worker-1 has not begun to move from rendered-worker-r0 to rendered-worker-r1",
+            "node worker-1 has not started to move from rendered-worker-r0 to rendered-worker-r1",
         );
     }
 

@@ -26,7 +26,7 @@ pub fn operators_healthy(snapshot: &Snapshot) -> Verdict {
     }
     let operators = snapshot.release_operators();
     let reasons = operators.clone().flat_map(|operator| operator_troubles(operator, snapshot.now)).collect();
-    Verdict::from_reasons(reasons, || format!("{} operators available, not degraded, at rest", operators.count()))
+    Verdict::from_reasons(reasons, || format!("{} operators available, not progressing, not degraded", operators.count()))
 }
 
 /// What keeps one operator from being healthy, graded by how long it lasts.
@@ -81,7 +81,7 @@ mod tests {
             });
             assert_eq!(operators_healthy(&snapshot).to_string(), expect);
         };
-        check("Available", Status::True, 50, "4 operators available, not degraded, at rest");
+        check("Available", Status::True, 50, "4 operators available, not progressing, not degraded");
         check("Available", Status::False, 1, "operator dns is not available: pods are missing (since 2026-03-01 11:59:00Z)");
         check(
             "Available",

@@ -22,7 +22,7 @@ pub fn pool_rolled_out(snapshot: &Snapshot, name: &PoolName, was: Option<&Render
     if pool.spec.paused {
         return Verdict::Failed {
             code: "pool-paused",
-            message: format!("pool {name} is paused and will not move; somebody paused it again, unpause it and retry"),
+            message: format!("pool {name} is paused and will not update; find out who paused it, unpause it, then retry"),
         };
     }
     if let Some(reason) = not_begun(pool, was) {
@@ -65,7 +65,7 @@ pub fn pool_troubles(pool: &MachineConfigPool) -> Vec<Reason> {
 fn not_begun(pool: &MachineConfigPool, was: Option<&RenderedConfig>) -> Option<Reason> {
     let subject = subject(pool);
     if !pool.is_observed() {
-        return Some(Reason::waiting(subject, "has not been looked at since its last change"));
+        return Some(Reason::waiting(subject, "has not been observed by the machine-config operator since its last change"));
     }
     if target(pool).is_empty() {
         return Some(Reason::waiting(subject, "has no rendered configuration yet"));
@@ -154,7 +154,7 @@ mod tests {
                 at_target(snapshot);
                 pool(snapshot, "worker", |pool| pool.metadata.generation = Some(9));
             },
-            "pool worker has not been looked at since its last change",
+            "pool worker has not been observed by the machine-config operator since its last change",
         );
         check(
             |snapshot| pool(snapshot, "worker", |pool| pool.spec.configuration.name = "rendered-worker-r0".to_owned()),
@@ -190,7 +190,7 @@ mod tests {
         );
         check(
             |snapshot| pool(snapshot, "worker", |pool| pool.spec.paused = true),
-            "pool worker is paused and will not move; somebody paused it again, unpause it and retry",
+            "pool worker is paused and will not update; find out who paused it, unpause it, then retry",
         );
         check(
             |snapshot| drop(std::sync::Arc::make_mut(&mut snapshot.pools).remove("worker")),

@@ -71,8 +71,8 @@ fn judged(unmet: &Unmet<'_>) -> Option<Refusal> {
     let plain = format!("{reason}: {message}");
     let (outlook, cause) = match (*name, *reason) {
         ("ClusterVersionRecommendedUpdate", _) => return None,
-        ("EtcdRecentBackup", "UpgradeBackupFailed") => (Outlook::Retried, format!("the backup of etcd failed: {message}")),
-        ("EtcdRecentBackup", _) => (Outlook::Passes, format!("the cluster first takes a backup of etcd: {message}")),
+        ("EtcdRecentBackup", "UpgradeBackupFailed") => (Outlook::Retried, format!("the etcd backup failed: {message}")),
+        ("EtcdRecentBackup", _) => (Outlook::Passes, format!("the cluster is taking an etcd backup first: {message}")),
         ("ClusterVersionUpgradeable", "UpdateInProgress") => (Outlook::Passes, plain),
         (_, "UnknownError") => (Outlook::Retried, plain),
         ("ClusterVersionUpgradeable" | "ClusterVersionRollback" | "ClusterVersionGiantHop", _) => (Outlook::Final, plain),
@@ -101,14 +101,14 @@ mod tests {
         let risky =
             unmet("ClusterVersionRecommendedUpdate", "SlowBoot", "Update from 4.12.40 to 4.13.9 is not recommended:\n\nslow");
         let objection = unmet("ClusterVersionUpgradeable", "AdminAckRequired", "read https://example.com first");
-        let running = "the cluster first takes a backup of etcd: RecentBackup: Backup pod phase: \"Running\"";
+        let running = "the cluster is taking an etcd backup first: RecentBackup: Backup pod phase: \"Running\"";
         check("PreconditionChecks", &one(&backup), Outlook::Passes, running);
         let several = |all: &[&str]| one(&format!("Multiple precondition checks failed:\n* {}", all.join("\n* ")));
         check("PreconditionChecks", &several(&[&backup, &risky]), Outlook::Passes, running);
         let acknowledge = "AdminAckRequired: read https://example.com first";
         check("PreconditionChecks", &several(&[&objection, &backup]), Outlook::Final, acknowledge);
         let failed = unmet("EtcdRecentBackup", "UpgradeBackupFailed", "RecentBackup: pod failed");
-        check("PreconditionChecks", &one(&failed), Outlook::Retried, "the backup of etcd failed: RecentBackup: pod failed");
+        check("PreconditionChecks", &one(&failed), Outlook::Retried, "the etcd backup failed: RecentBackup: pod failed");
         let in_progress = unmet("ClusterVersionUpgradeable", "UpdateInProgress", "see Progressing");
         check("PreconditionChecks", &one(&in_progress), Outlook::Passes, "UpdateInProgress: see Progressing");
         check("PreconditionChecks", "something new", Outlook::Retried, "something new");

@@ -20,17 +20,21 @@ pub fn updates_retrieved(snapshot: &Snapshot, channel: &Channel, offers: Option<
         return Verdict::not_yet(Reason::waiting("the cluster", "shows no ClusterVersion"));
     };
     if version.spec.channel != channel.as_str() {
-        let message = format!("the channel is {:?}, not {channel}; somebody changed it, set it again", version.spec.channel);
+        let message = format!(
+            "the channel was changed to {:?}, this run needs {channel}; \
+             set it with `oc adm upgrade channel {channel}`, then retry",
+            version.spec.channel
+        );
         return Verdict::Failed { code: "channel-changed", message };
     }
     if !version.is_observed() {
-        return Verdict::not_yet(Reason::waiting(SUBJECT, "is not that of the new channel yet"));
+        return Verdict::not_yet(Reason::waiting(SUBJECT, "has not been refreshed for the new channel yet"));
     }
     if let Some(verdict) = not_retrieved(version) {
         return verdict;
     }
     if !version.has_retrieved_updates() {
-        return Verdict::not_yet(Reason::waiting(SUBJECT, "is unknown: nothing was retrieved yet"));
+        return Verdict::not_yet(Reason::waiting(SUBJECT, "has not been retrieved yet"));
     }
     let foreign = |release: &&PublishedRelease| {
         !release.channels.is_empty() && !release.channels.iter().any(|name| name == channel.as_str())
@@ -53,7 +57,8 @@ pub fn updates_retrieved(snapshot: &Snapshot, channel: &Channel, offers: Option<
 pub fn offers_minor(snapshot: &Snapshot, minor: Option<Minor>, accepted: &[String]) -> Option<Verdict> {
     let (version, minor) = (snapshot.version()?, minor?);
     let of_minor = |release: &PublishedRelease| release.version.parse().is_ok_and(|version| Minor::of(&version) == minor);
-    let reason = || Reason::waiting("the list of updates", format!("has no release of {minor} that may be taken"));
+    let reason =
+        || Reason::waiting("the list of updates", format!("has no release of {minor} yet, or only with unaccepted risks"));
     (!version.acceptable(accepted).any(of_minor)).then(|| Verdict::not_yet(reason().graded(Concern::Slow)))
 }
 
@@ -64,7 +69,7 @@ fn not_offered(version: &ClusterVersion, wanted: &Release, accepted: &[String]) 
         let open = update.risks.iter().filter(|risk| !accepted.contains(&risk.name));
         let open = open.filter(|risk| update.recommended_despite(risk) != Status::True);
         let told: Vec<String> = open.map(|risk| format!("{}: {}", risk.name, risk.message)).collect();
-        let state = if update.recommended() == Status::False { "applies to this cluster" } else { "could not be judged" };
+        let state = if update.recommended() == Status::False { "applies to this cluster" } else { "could not be evaluated" };
         return format!("has {} with a risk that {state} and was not accepted ({})", wanted.title(), told.join("; "));
     }
     let offered: Vec<&str> = version.acceptable(accepted).map(|release| release.version.as_str()).collect();
@@ -112,9 +117,13 @@ mod tests {
         check(&|_| {}, "eus-4.18 offers 4.17.9");
         check(
             &|version| version.spec.channel = "fast-4.17".to_owned(),
-            "the channel is \"fast-4.17\", not eus-4.18; somebody changed it, set it again",
+            "the channel was changed to \"fast-4.17\", this run needs eus-4.18; \
+             set it with `oc adm upgrade channel eus-4.18`, then retry",
         );
-        check(&|version| version.metadata.generation = Some(100), "the list of updates is not that of the new channel yet");
+        check(
+            &|version| version.metadata.generation = Some(100),
+            "the list of updates has not been refreshed for the new channel yet",
+        );
         let retrieved = |status: Status| {
             move |version: &mut ClusterVersion| {
                 version.status.available_updates = None;
@@ -122,16 +131,14 @@ mod tests {
                 version.status.conditions.push(condition("RetrievedUpdates", status, ""));
             }
         };
-        check(&retrieved(Status::Unknown), "the list of updates is unknown: nothing was retrieved yet");
-        check(&retrieved(Status::True), "slow: the list of updates does not have 4.17.9 (offered: none)");
+        let none = "slow: the list of updates does not have 4.17.9 (offered: none)";
+        check(&retrieved(Status::Unknown), "the list of updates has not been retrieved yet");
+        check(&retrieved(Status::True), none);
         check(
             &|version| version.status.available_updates = Some(vec![offer("4.16.30", &["stable-4.16"])]),
             "the list of updates is still another channel's: it has 4.16.30",
         );
-        check(
-            &|version| version.status.available_updates = Some(Vec::new()),
-            "slow: the list of updates does not have 4.17.9 (offered: none)",
-        );
+        check(&|version| version.status.available_updates = Some(Vec::new()), none);
         let risky = |risk: &'static str| {
             move |version: &mut ClusterVersion| {
                 retrieved(Status::True)(version);

@@ -37,6 +37,10 @@ pub struct Reason {
     pub since: Option<Timestamp>,
     /// How grave it is.
     pub concern: Concern,
+    /// The read-only command that shows it, where the usual one for its subject would not.
+    pub look: Option<String>,
+    /// What kind of change would help, if that is known.
+    pub remedy: Option<String>,
 }
 
 /// How grave a reason is.
@@ -69,13 +73,27 @@ impl Concern {
 impl Reason {
     /// Something that takes its time.
     pub fn waiting(subject: impl Into<String>, what: impl Into<String>) -> Self {
-        Self { subject: subject.into(), what: what.into(), since: None, concern: Concern::Waiting }
+        Self { subject: subject.into(), what: what.into(), since: None, concern: Concern::Waiting, look: None, remedy: None }
     }
 
     /// Says since when.
     #[must_use]
     pub fn since(mut self, since: Option<Timestamp>) -> Self {
         self.since = since;
+        self
+    }
+
+    /// Names the read-only command that shows it.
+    #[must_use]
+    pub fn look(mut self, command: String) -> Self {
+        self.look = Some(command);
+        self
+    }
+
+    /// Says what kind of change would help.
+    #[must_use]
+    pub fn remedy(mut self, change: impl Into<String>) -> Self {
+        self.remedy = Some(change.into());
         self
     }
 

@@ -140,7 +140,7 @@ fn unusable(cause: impl Into<String>) -> ConnectError {
 fn address(server: Option<&str>) -> Result<Uri, ConnectError> {
     let server = server.ok_or_else(|| unusable("its cluster has no server"))?;
     let whole = if server.contains("://") { server.to_owned() } else { format!("http://{server}") };
-    whole.parse().map_err(|error| unusable(format!("its server {server:?} is no address: {error}")))
+    whole.parse().map_err(|error| unusable(format!("its server {server:?} is not a valid address: {error}")))
 }
 
 /// The cluster's own proxy, else that of the environment, which Go does not use for what is on this machine.
@@ -162,10 +162,12 @@ pub(super) fn proxy(
     };
     let whole = if proxy.contains("://") { proxy } else { format!("http://{proxy}") };
     // It may hold a password, and is not repeated.
-    let uri = whole.parse().map_err(|_| unusable("its proxy is no address"))?;
+    let uri = whole.parse().map_err(|_| unusable("the proxy (from proxy-url or the environment) is not a valid address"))?;
     match Matcher::builder().all(&whole).no(&exempt).build().intercept(server) {
         Some(way) => Ok(Some((uri, way))),
-        None if exempt.is_empty() => Err(unusable("its proxy is neither an HTTP nor a SOCKS proxy")),
+        None if exempt.is_empty() => {
+            Err(unusable("the proxy (from proxy-url or the environment) is neither an HTTP nor a SOCKS proxy"))
+        }
         None => Ok(None),
     }
 }

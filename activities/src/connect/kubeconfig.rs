@@ -12,6 +12,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::connect::{ConnectError, Connection};
+use crate::parse::decode;
 
 /// A kubeconfig, merged from its files.
 #[derive(Default)]
@@ -181,7 +182,7 @@ impl Kubeconfig {
             let cause = cause.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
             ConnectError::BadKubeconfig { cause: format!("{}: {cause}", path.display()) }
         };
-        let text = decoded(bytes).ok_or_else(|| fault("it is no text"))?;
+        let text = decode(bytes).map_err(|error| fault(&error.to_string()))?;
         let options = serde_saphyr::options! { duplicate_keys: serde_saphyr::DuplicateKeyPolicy::LastWins };
         let documents = serde_saphyr::from_multiple_with_options::<Option<File>>(&text, options);
         let folder = path.parent().unwrap_or(Path::new("")).to_owned();
@@ -197,9 +198,13 @@ impl Kubeconfig {
         Ok(())
     }
 
+    pub(super) fn context_names(&self) -> Vec<String> {
+        self.contexts.iter().map(|context| context.name.clone()).collect()
+    }
+
     /// What the named context leads to, or the current one.
     pub(super) fn target(&self, context: Option<&str>) -> Result<Target, ConnectError> {
-        let there = || self.contexts.iter().map(|context| context.name.clone()).collect();
+        let there = || self.context_names();
         let named = context.filter(|name| !name.is_empty()).or(self.current_context.as_deref());
         let name = named.ok_or_else(|| ConnectError::NoContext { there: there() })?;
         let Some(context) = self.contexts.iter().find(|context| context.name == name) else {
@@ -231,19 +236,6 @@ fn append<T: Default>(to: &mut Vec<Entry<T>>, folder: &Path, entries: impl Itera
 /// An empty text says nothing, as if it were not there.
 fn present(text: Option<String>) -> Option<String> {
     text.filter(|text| !text.is_empty())
-}
-
-/// Texts from Windows come in UTF-16, or begin with a byte order mark.
-fn decoded(bytes: &[u8]) -> Option<String> {
-    let wide = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
-        String::from_utf16(&units).ok()
-    };
-    match bytes {
-        [0xFF, 0xFE, rest @ ..] => wide(rest, u16::from_le_bytes),
-        [0xFE, 0xFF, rest @ ..] => wide(rest, u16::from_be_bytes),
-        [0xEF, 0xBB, 0xBF, rest @ ..] | rest => String::from_utf8(rest.to_vec()).ok(),
-    }
 }
 
 fn absolute(folder: &Path, path: Option<String>) -> Option<String> {
@@ -319,7 +311,7 @@ pub(super) fn content(field: &str, data: Option<&str>, file: Option<&str>) -> Re
     let fault = |cause: String| ConnectError::BadKubeconfig { cause };
     if let Some(data) = data {
         let dense: String = data.split_whitespace().collect();
-        return BASE64.decode(dense).map(Some).map_err(|error| fault(format!("{field}-data is no base64: {error}")));
+        return BASE64.decode(dense).map(Some).map_err(|error| fault(format!("{field}-data is not valid base64: {error}")));
     }
     let Some(file) = file else { return Ok(None) };
     std::fs::read(file).map(Some).map_err(|error| fault(format!("{field} {file} can't be read: {error}")))

@@ -2,7 +2,7 @@
 //!
 //! They are run here and not by the kube crate, whose errors repeat a plugin's environment, arguments and output: passwords and tokens.
 
-use std::io::{ErrorKind, IsTerminal as _};
+use std::io::{ErrorKind, IsTerminal as _, Write as _};
 use std::path::Path;
 use std::process::{ExitStatus, Output, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,7 +11,8 @@ use std::time::Duration;
 use secrecy::SecretString;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::process::Command;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::{ChildStderr, Command};
 use windlass_engine::{Clock as _, SystemClock, Timestamp};
 
 use crate::connect::ConnectError;
@@ -22,6 +23,9 @@ const UNATTENDED_LIMIT: Duration = Duration::from_secs(60);
 
 /// Credentials are renewed this long before they end, so that no request arrives with them a moment too late.
 const LEEWAY: Duration = Duration::from_secs(5);
+
+/// How long a message may turn out to be the last one.
+const LAST_MESSAGE: Duration = Duration::from_millis(300);
 
 /// The longest install hint that is repeated.
 const LONGEST_HINT: usize = 400;
@@ -35,7 +39,8 @@ pub(crate) enum Attendance {
     Unattended,
 }
 
-/// Why a plugin gave no credentials. Names the program and its exit status, and never what it was given or what it printed.
+/// Why a plugin gave no credentials. Never what it was given, nor what it printed on stdout; of its messages the last one, and only when a
+/// command starts, for these errors are recorded nowhere.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum PluginError {
     /// The program is not there.
@@ -55,12 +60,14 @@ pub enum PluginError {
         cause: ErrorKind,
     },
     /// The program ended with an error.
-    #[error("the login plugin {program} failed ({status})")]
+    #[error("the login plugin {program} failed ({status}){}", message.as_ref().map(|text| format!(": {text}")).unwrap_or_default())]
     Failed {
         /// The program.
         program: String,
         /// How it ended.
         status: ExitStatus,
+        /// Its last message, if it was not shown already.
+        message: Option<String>,
     },
     /// The program did not end.
     #[error("the login plugin {program} did not end within {} s", UNATTENDED_LIMIT.as_secs())]
@@ -84,7 +91,8 @@ impl PluginError {
         match self {
             Self::Missing { hint: Some(hint), .. } => hint.clone(),
             Self::Missing { hint: None, .. } => "install it, or choose another context with --context".to_owned(),
-            Self::NotStarted { .. } | Self::Failed { .. } | Self::TimedOut { .. } | Self::Unusable { .. } => {
+            Self::Failed { message: Some(_), .. } => "do what it says, then retry".to_owned(),
+            Self::NotStarted { .. } | Self::Failed { message: None, .. } | Self::TimedOut { .. } | Self::Unusable { .. } => {
                 "run it by hand to see why, then retry".to_owned()
             }
         }
@@ -160,7 +168,7 @@ impl Settings {
         let variables =
             exec.env.iter().flatten().map(|one| (one.name.clone().unwrap_or_default(), one.value.clone().unwrap_or_default()));
         let Some(program) = exec.command.clone() else {
-            return Err(ConnectError::BadKubeconfig { cause: "the exec of its user has no command".to_owned() });
+            return Err(ConnectError::BadKubeconfig { cause: "its user's exec section has no command".to_owned() });
         };
         Ok(Self {
             program,
@@ -180,16 +188,21 @@ impl Settings {
         let mut command = Command::new(&self.program);
         command.args(&self.arguments).envs(self.environment.iter().cloned()).env("KUBERNETES_EXEC_INFO", self.info(interactive));
         command.stdin(if interactive { Stdio::inherit() } else { Stdio::null() });
-        // Device codes and sign-in pages are printed here, while the plugin waits for the person.
-        command.stderr(if attended { Stdio::inherit() } else { Stdio::null() });
+        // Device codes and sign-in pages are printed here, while the plugin waits for the person. One that asks gets the terminal itself.
+        command.stderr(match (interactive, attended) {
+            (true, _) => Stdio::inherit(),
+            (false, true) => Stdio::piped(),
+            (false, false) => Stdio::null(),
+        });
         command.stdout(Stdio::piped()).kill_on_drop(true);
-        let started = command.spawn().map_err(|error| {
+        let mut started = command.spawn().map_err(|error| {
             // A script without its interpreter is not found either.
             if error.kind() == ErrorKind::NotFound && !Path::new(&self.program).exists() {
                 return PluginError::Missing { program: program(), hint: self.hint.clone() };
             }
             PluginError::NotStarted { program: program(), cause: error.kind() }
         })?;
+        let messages = started.stderr.take().map(|stderr| tokio::spawn(relay(stderr)));
         let ended = started.wait_with_output();
         let ended = if attended {
             ended.await
@@ -197,8 +210,17 @@ impl Settings {
             tokio::time::timeout(UNATTENDED_LIMIT, ended).await.map_err(|_| PluginError::TimedOut { program: program() })?
         };
         let output = ended.map_err(|error| PluginError::NotStarted { program: program(), cause: error.kind() })?;
+        let last = match messages {
+            // What it left running in the background may keep its stderr open.
+            Some(messages) => tokio::time::timeout(LAST_MESSAGE, messages).await.ok().and_then(Result::ok).flatten(),
+            None => None,
+        };
         if !output.status.success() {
-            return Err(PluginError::Failed { program: program(), status: output.status });
+            let message = last.as_deref().map(one_line).filter(|message| !message.is_empty());
+            return Err(PluginError::Failed { program: program(), status: output.status, message });
+        }
+        if let Some(line) = &last {
+            show(line);
         }
         credentials(&output).map_err(|fault| PluginError::Unusable { program: program(), fault })
     }
@@ -211,6 +233,28 @@ impl Settings {
         }
         json!({"apiVersion": self.api_version, "kind": "ExecCredential", "spec": spec}).to_string()
     }
+}
+
+/// Shows what a plugin prints as it comes. A line that may be its last is held back for a moment: an error repeats it.
+async fn relay(stderr: ChildStderr) -> Option<String> {
+    let mut lines = BufReader::new(stderr).split(b'\n');
+    let mut last: Option<String> = None;
+    loop {
+        match tokio::time::timeout(LAST_MESSAGE, lines.next_segment()).await {
+            Ok(Ok(Some(line))) => {
+                let line = String::from_utf8_lossy(&line).into_owned();
+                last.replace(line).iter().for_each(|line| show(line));
+            }
+            Ok(Ok(None) | Err(_)) => return last,
+            // It waits for the person who reads it.
+            Err(_) => last.take().iter().for_each(|line| show(line)),
+        }
+    }
+}
+
+fn show(line: &str) {
+    // With stderr gone there is nobody left to read it.
+    let _ = writeln!(std::io::stderr(), "{line}");
 }
 
 /// Hints have several lines, and may hold control characters. A semicolon would end the error before the advice.
@@ -235,11 +279,11 @@ struct Status {
 
 /// Reads what a plugin printed, JSON or YAML. The parser's own errors quote it, so they are dropped.
 fn credentials(output: &Output) -> Result<Credentials, &'static str> {
-    let answer: Answer = serde_saphyr::from_slice(&output.stdout).map_err(|_| "its output is no ExecCredential")?;
+    let answer: Answer = serde_saphyr::from_slice(&output.stdout).map_err(|_| "its output is not an ExecCredential")?;
     let status = answer.status.ok_or("its output has no status")?;
     let expires = match status.expiration_timestamp {
         Some(text) => {
-            let at = chrono::DateTime::parse_from_rfc3339(&text).map_err(|_| "the expirationTimestamp is no time")?;
+            let at = chrono::DateTime::parse_from_rfc3339(&text).map_err(|_| "the expirationTimestamp is not a valid time")?;
             Some(Timestamp::from(at.to_utc()))
         }
         None => None,

@@ -29,7 +29,7 @@ const READY_LIMIT: Duration = Duration::from_secs(5);
 const STARTING: &str = "Starting";
 
 /// What is said of it.
-pub(crate) const NOT_READY: &str = "the API server has just started and has not read its roles yet";
+pub(crate) const NOT_READY: &str = "the API server has just started and has not loaded its RBAC roles yet";
 
 /// What is known of the server's refusals.
 #[derive(Default)]

@@ -88,7 +88,7 @@ async fn each_refusal_says_what_is_missing() {
     };
     check(
         Server::default(),
-        "memory:// tells no id of its cluster: it has no namespace kube-system; choose another context with --context",
+        "memory:// has no cluster id: its namespace kube-system is missing; choose another context with --context",
     )
     .await;
     check(failing(Fault::Code(401)), "the login at memory:// has ended; run `oc login memory://`, then retry").await;
@@ -209,6 +209,41 @@ fn a_servers_certificate_may_be_its_own_authority() {
     assert!(!check(&authority, &authority, "api.prod.example", now), "another name");
     assert!(!check(&authority, &leaf, name, now) && !check(&leaf, &authority, name, now), "another certificate");
     assert!(!check(&authority, &authority, name, UnixTime::since_unix_epoch(Duration::from_secs(1 << 40))), "it has ended");
+}
+
+/// Catches: a certificate that has ended is taken for one of an unknown authority.
+#[test]
+fn a_refused_certificate_is_explained() {
+    let mut params = CertificateParams::new(vec!["api.lab.example".to_owned()]).unwrap();
+    (params.not_before, params.not_after) = (rcgen::date_time_ymd(2026, 1, 1), rcgen::date_time_ymd(2026, 12, 20));
+    let shown = params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec();
+    let check = |trusted: &[u8], name: &str, now: (i32, u8, u8), expect: &str| {
+        let now = Duration::from_secs(rcgen::date_time_ymd(now.0, now.1, now.2).unix_timestamp().cast_unsigned());
+        let trust = Trust::new(&[trusted.to_vec()]).unwrap();
+        let (name, now) = (ServerName::try_from(name).unwrap(), UnixTime::since_unix_epoch(now));
+        let refused = trust.verify_server_cert(&CertificateDer::from(shown.as_slice()), &[], &name, &[], now).unwrap_err();
+        // As it arrives through the connection.
+        let fault = certificate::fault(&std::io::Error::other(refused)).unwrap();
+        assert_eq!(format!("{fault}; {}", certificate::advice(&fault)), expect);
+    };
+    let (api, june) = ("api.lab.example", (2026, 6, 1));
+    let expired = "its certificate expired on 2026-12-20 00:00 UTC; have it renewed, and check this machine's clock";
+    check(&shown, api, (2026, 12, 22), expired);
+    check(&shown, api, (2025, 1, 1), "its certificate is not valid before 2026-01-01 00:00 UTC; check this machine's clock");
+    check(
+        &shown,
+        "api.prod.example",
+        june,
+        "its certificate is for api.lab.example, not for api.prod.example; \
+         check the server's address in the kubeconfig, or set tls-server-name to a name in the certificate",
+    );
+    let other = rcgen::generate_simple_self_signed(vec![api.to_owned()]).unwrap();
+    check(
+        other.cert.der(),
+        api,
+        june,
+        "its certificate is signed by an authority that is not trusted; check the kubeconfig's certificate-authority",
+    );
 }
 
 /// Catches: the proxy is asked for although `NO_PROXY` exempts the server.

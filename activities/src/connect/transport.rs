@@ -53,7 +53,7 @@ pub(super) fn client(config: &Config, route: Route) -> Result<Client, BoxError> 
             let login = proxy.raw_auth().map(|(user, password)| (user.to_owned(), password.to_owned()));
             over(login.map_or_else(|| socks.clone(), |(user, password)| socks.clone().with_auth(user, password)), tls, config)
         }
-        other => Err(format!("a proxy of the kind {other} is not supported").into()),
+        other => Err(format!("{other} proxies are not supported").into()),
     }
 }
 

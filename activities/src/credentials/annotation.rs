@@ -48,7 +48,7 @@ impl Activity for SetUpgradeableTo {
     type Output = UpgradeableToSet;
 
     fn summary(&self) -> String {
-        format!("tell the cluster that its credentials are prepared for {}", self.to)
+        format!("mark the cloud credentials as prepared for {}", self.to)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -81,12 +81,12 @@ impl SetUpgradeableTo {
         let refuse = |message: String| Err(ActivityError::permanent("bad-version", message));
         let to = match self.to.parse::<Version>() {
             Ok(to) => to,
-            Err(error) => return refuse(format!("{:?} is not a version ({error}); write all of it, such as 4.17.9", self.to)),
+            Err(error) => return refuse(format!("{:?} is not a version ({error}); write it in full, such as 4.17.9", self.to)),
         };
         if Minor::of(&to) <= Minor::of(here) {
             let next = Minor::of(here).next();
             return refuse(format!(
-                "{to} is no later minor release than {here}, the cluster would ignore it; name one of {next}"
+                "{to} is not a later minor release than {here}, so the cluster would ignore it; use one of {next}"
             ));
         }
         Ok(before.and_then(minor_in).is_none_or(|before| before < Minor::of(&to)))
@@ -132,10 +132,10 @@ fn upgradeable(snapshot: &Snapshot) -> Verdict {
         Some(condition) if condition.status == Status::False => {
             // The operator needs minutes to see the annotation; every other reason is a finding of its own.
             let concern = if condition.reason == "MissingUpgradeableAnnotation" { Concern::Waiting } else { Concern::Broken };
-            let what = format!("refuses the next minor release ({}): {}", condition.reason, condition.explanation());
+            let what = format!("blocks the next minor release ({}): {}", condition.reason, condition.explanation());
             Verdict::not_yet(Reason::waiting(format!("operator {OPERATOR}"), what).since(condition.since()).graded(concern))
         }
-        Some(_) | None => Verdict::Met { evidence: format!("operator {OPERATOR} permits the next minor release") },
+        Some(_) | None => Verdict::Met { evidence: format!("operator {OPERATOR} allows the next minor release") },
     }
 }
 
@@ -162,13 +162,15 @@ mod tests {
         check(
             "4.17",
             None,
-            Err("\"4.17\" is not a version (unexpected end of input while parsing minor version number); \
-                 write all of it, such as 4.17.9"),
+            Err(
+                "\"4.17\" is not a version (unexpected end of input while parsing minor version number); write it in full, such \
+                 as 4.17.9",
+            ),
         );
         check(
             "4.16.25",
             None,
-            Err("4.16.25 is no later minor release than 4.16.20, the cluster would ignore it; name one of 4.17"),
+            Err("4.16.25 is not a later minor release than 4.16.20, so the cluster would ignore it; use one of 4.17"),
         );
     }
 
@@ -185,15 +187,16 @@ mod tests {
             let snapshot = Snapshot { operators: by_name([operator]), ..healthy() };
             assert_eq!(upgradeable(&snapshot).to_string(), expect);
         };
-        check(None, "operator cloud-credential permits the next minor release");
+        check(None, "operator cloud-credential allows the next minor release");
         check(
             Some("MissingUpgradeableAnnotation"),
-            "operator cloud-credential refuses the next minor release (MissingUpgradeableAnnotation): not yet \
-             (since 2026-03-01 10:00:00Z)",
+            "operator cloud-credential blocks the next minor release (MissingUpgradeableAnnotation): not yet (since 2026-03-01 \
+             10:00:00Z)",
         );
         check(
             Some("CredentialsFailing"),
-            "!! operator cloud-credential refuses the next minor release (CredentialsFailing): not yet (since 2026-03-01 10:00:00Z)",
+            "!! operator cloud-credential blocks the next minor release (CredentialsFailing): not yet (since 2026-03-01 \
+             10:00:00Z)",
         );
         assert!(upgradeable(&healthy()).is_met());
     }

@@ -43,7 +43,7 @@ impl Activity for RunCcoctl {
     type Output = CcoctlRan;
 
     fn summary(&self) -> String {
-        format!("make credentials with ccoctl {}", self.arguments.iter().take(2).cloned().collect::<Vec<_>>().join(" "))
+        format!("create credentials with ccoctl {}", self.arguments.iter().take(2).cloned().collect::<Vec<_>>().join(" "))
     }
 
     fn requests(&self) -> Vec<String> {
@@ -79,12 +79,16 @@ impl RunCcoctl {
 
     async fn make(self, ccoctl: Option<&Path>) -> Result<CcoctlRan, ActivityError> {
         if let Some(argument) = self.arguments.iter().find(|argument| argument.contains("-dir")) {
-            let message = format!("{argument:?} names a directory, which is set here; take it out of the arguments");
+            let message = format!("{argument:?} sets a directory, which windlass does itself; remove it from the arguments");
             return Err(ActivityError::permanent("bad-arguments", message));
         }
         let (missing, made) = self.missing().await?;
         if missing.is_empty() && made > 0 {
-            return Ok(CcoctlRan { ran: false, note: "every request has its manifest already".to_owned(), manifests: made });
+            return Ok(CcoctlRan {
+                ran: false,
+                note: "every CredentialsRequest already has its manifest".to_owned(),
+                manifests: made,
+            });
         }
         let Some(ccoctl) = ccoctl else {
             return Ok(CcoctlRan { ran: false, note: "ccoctl is not on the PATH".to_owned(), manifests: made });
@@ -95,10 +99,14 @@ impl RunCcoctl {
         command::run(ccoctl, &self.whole()).await?;
         let (missing, made) = self.missing().await?;
         if missing.is_empty() {
-            return Ok(CcoctlRan { ran: true, note: "ccoctl made a manifest for every request".to_owned(), manifests: made });
+            return Ok(CcoctlRan {
+                ran: true,
+                note: "ccoctl created a manifest for every CredentialsRequest".to_owned(),
+                manifests: made,
+            });
         }
         let missing: Vec<String> = missing.iter().map(ToString::to_string).collect();
-        let message = format!("ccoctl ended well, and there is still no manifest for {}", missing.join(", "));
+        let message = format!("ccoctl succeeded, but there is still no manifest for {}", missing.join(", "));
         Err(ActivityError::permanent("incomplete", message))
     }
 
@@ -113,16 +121,16 @@ impl RunCcoctl {
     async fn look(&self) -> Result<Probe<CcoctlRan>, ActivityError> {
         let (missing, made) = self.missing().await?;
         if missing.is_empty() && made > 0 {
-            let evidence = format!("{made} manifests are there, one for every request");
+            let evidence = format!("{made} manifests are there, one for every CredentialsRequest");
             let output = CcoctlRan { ran: true, note: evidence.clone(), manifests: made };
             return Ok(Probe::Happened { output, evidence });
         }
         if !self.mark().exists() {
-            return Ok(Probe::DidNotHappen(format!("{} was not begun", self.output_dir)));
+            return Ok(Probe::DidNotHappen(format!("{} was not started", self.output_dir)));
         }
         Ok(Probe::CannotTell(format!(
-            "ccoctl was begun and {} of its manifests are missing: look in the cloud which roles it made, then run it by hand \
-             or remove {} to have it run again",
+            "ccoctl was interrupted and {} of its manifests are missing: check in the cloud which roles it created, then run it \
+             by hand, or remove {} to have it run again",
             missing.len(),
             self.mark().display()
         )))

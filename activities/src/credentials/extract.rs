@@ -43,7 +43,7 @@ impl Activity for ExtractRequests {
     type Output = RequestsExtracted;
 
     fn summary(&self) -> String {
-        format!("extract the requests for credentials of {} to {}", self.release.title(), self.dir)
+        format!("extract the CredentialsRequests of {} to {}", self.release.title(), self.dir)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -72,15 +72,17 @@ impl ExtractRequests {
         let there = manifests::requests(dir).await?.map_or(0, |requests| requests.len());
         match marked.as_deref().map(str::trim) {
             Some(digest) if digest == self.release.digest() && there > 0 => {
-                return Ok(RequestsExtracted { ran: false, note: "they were extracted already".to_owned(), requests: there });
+                return Ok(RequestsExtracted { ran: false, note: "they were already extracted".to_owned(), requests: there });
             }
             Some(digest) if digest != self.release.digest() => {
-                let message =
-                    format!("directory {} has the requests of another release ({digest}); move it away, then retry", self.dir);
+                let message = format!(
+                    "directory {} has the CredentialsRequests of another release ({digest}); move it away, then retry",
+                    self.dir
+                );
                 return Err(ActivityError::permanent("other-release", message));
             }
             None if there > 0 => {
-                let note = "a person put them there; they are taken to be of this release".to_owned();
+                let note = "they were put there by hand and are assumed to be for this release".to_owned();
                 return Ok(RequestsExtracted { ran: false, note, requests: there });
             }
             Some(_) | None => {}
@@ -126,13 +128,13 @@ mod tests {
         let first = input("4.17.9").extract(Some(&oc)).await.unwrap();
         assert_eq!((first.ran, first.requests), (true, 1));
         let again = input("4.17.9").extract(Some(&oc)).await.unwrap();
-        assert_eq!((again.ran, again.note.as_str()), (false, "they were extracted already"));
+        assert_eq!((again.ran, again.note.as_str()), (false, "they were already extracted"));
         let said = std::fs::read_to_string(&log).unwrap();
         let image = release("4.17.9").image;
         assert_eq!(said, format!("adm release extract --credentials-requests --cloud=aws --to={} {image}\n", dir.display()));
         let error = input("4.18.1").extract(Some(&oc)).await.unwrap_err();
         assert_eq!(error.code, "other-release");
         std::fs::remove_file(dir.join(MARK)).unwrap();
-        assert!(input("4.18.1").extract(Some(&oc)).await.unwrap().note.starts_with("a person put them there"));
+        assert!(input("4.18.1").extract(Some(&oc)).await.unwrap().note.starts_with("they were put there by hand"));
     }
 }

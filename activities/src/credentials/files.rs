@@ -53,7 +53,7 @@ impl Activity for CheckCredentialFiles {
     type Output = CredentialFiles;
 
     fn summary(&self) -> String {
-        format!("compare the requests for credentials in {} with what is there", self.requests_dir)
+        format!("compare the CredentialsRequests in {} with the cluster", self.requests_dir)
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<CredentialFiles, ActivityError> {
@@ -159,6 +159,6 @@ mod tests {
 
         write(manifests.join("9.yaml"), "kind: [Secret\nstringData: {key: hunter2}\n").unwrap();
         let error = check(false).await.unwrap_err();
-        assert!(error.contains("9.yaml is not YAML") && !error.contains("hunter2"), "{error}");
+        assert!(error.contains("9.yaml is not the YAML") && !error.contains("hunter2"), "{error}");
     }
 }

@@ -74,7 +74,8 @@ async fn files(directory: &Path) -> Result<Option<Vec<PathBuf>>, ActivityError> 
             files.push(path);
         }
         if files.len() > MOST_FILES {
-            let message = format!("directory {} has more than {MOST_FILES} manifests; name the right one", directory.display());
+            let message =
+                format!("directory {} has more than {MOST_FILES} manifests; check that it is the right one", directory.display());
             return Err(ActivityError::permanent("too-many-files", message));
         }
     }
@@ -87,7 +88,7 @@ async fn text_of(file: &Path) -> Result<String, ActivityError> {
         |why: String| ActivityError::permanent("unreadable-file", format!("file {} can't be read: {why}", file.display()));
     let size = tokio::fs::metadata(file).await.map_err(|error| failed(error.to_string()))?.len();
     if size > LARGEST {
-        return Err(failed(format!("it has {size} bytes, more than a manifest has")));
+        return Err(failed(format!("it has {size} bytes, too many for a manifest")));
     }
     tokio::fs::read_to_string(file).await.map_err(|error| failed(error.to_string()))
 }
@@ -95,7 +96,7 @@ async fn text_of(file: &Path) -> Result<String, ActivityError> {
 /// The error of the parser may quote the file, and the file may hold a secret: it is not repeated.
 fn documents<T: serde::de::DeserializeOwned>(file: &Path, text: &str) -> Result<Vec<T>, ActivityError> {
     serde_saphyr::from_multiple(text).map_err(|_| {
-        let message = format!("file {} is not YAML of the kind that is expected; correct it or take it away", file.display());
+        let message = format!("file {} is not the YAML expected here; correct or remove it", file.display());
         ActivityError::permanent("unreadable-file", message)
     })
 }

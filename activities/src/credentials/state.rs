@@ -98,7 +98,7 @@ impl Activity for ReadCredentials {
     type Output = CredentialsState;
 
     fn summary(&self) -> String {
-        "read how the operators get their cloud credentials".to_owned()
+        "read how operators get their cloud credentials".to_owned()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<CredentialsState, ActivityError> {

@@ -51,10 +51,10 @@ fn check(facts: &Facts, expect: &[(&str, i64)]) {
 
 #[test]
 fn paused_pools_miss_the_new_signer_until_4_12() {
-    let ends = ("signer kube-apiserver-to-kubelet-signer ends", 165);
-    let replaced = ("signer kube-apiserver-to-kubelet-signer is replaced", 92);
-    let missed = ("pool worker missed the replacement of signer kube-apiserver-to-kubelet-signer", -200);
-    let limit = |since: i64| ("pool worker is paused for 60 days", since + 60);
+    let ends = ("signer kube-apiserver-to-kubelet-signer expires", 165);
+    let replaced = ("signer kube-apiserver-to-kubelet-signer is rotated", 92);
+    let missed = ("pool worker missed the rotation of signer kube-apiserver-to-kubelet-signer", -200);
+    let limit = |since: i64| ("pool worker has been paused for 60 days", since + 60);
     let judge = |applied: &str, from: Option<i64>, since: Option<i64>, expect: &[(&str, i64)]| {
         let paused = since.map(|since| paused("worker", since)).into_iter().collect();
         let signers = vec![kubelet_signer(from, 165)];
@@ -96,10 +96,10 @@ fn signers_and_pauses_have_an_end_and_rotating_certificates_of_pools_have_none()
     check(
         &facts,
         &[
-            ("pool infra is paused for 60 days", 30),
-            ("signer csr-signer-signer ends", 31),
-            ("pool worker is paused for 60 days", 60),
-            ("signer loadbalancer-serving-signer ends", 3000),
+            ("pool infra has been paused for 60 days", 30),
+            ("signer csr-signer-signer expires", 31),
+            ("pool worker has been paused for 60 days", 60),
+            ("signer loadbalancer-serving-signer expires", 3000),
         ],
     );
     let all = deadlines(&facts);
@@ -132,9 +132,9 @@ async fn deadlines_are_read_from_the_cluster() {
         let found = ReadDeadlines { paused }.run(attempt(&cluster).0).await.unwrap();
         found.into_iter().map(|deadline| (deadline.what, deadline.at)).collect::<Vec<_>>()
     };
-    let replaced = ("signer kube-apiserver-to-kubelet-signer is replaced".to_owned(), days(7));
-    let ends = ("signer kube-apiserver-to-kubelet-signer ends".to_owned(), days(80));
-    let limit = |day: i64| ("pool worker is paused for 60 days".to_owned(), days(day));
+    let replaced = ("signer kube-apiserver-to-kubelet-signer is rotated".to_owned(), days(7));
+    let ends = ("signer kube-apiserver-to-kubelet-signer expires".to_owned(), days(80));
+    let limit = |day: i64| ("pool worker has been paused for 60 days".to_owned(), days(day));
     assert_eq!(read(Vec::new()).await, [replaced.clone(), limit(55), ends.clone()]);
     // Who paused it knows better than the field's last writer.
     assert_eq!(read(vec![paused("worker", -20)]).await, [replaced, limit(40), ends]);

@@ -35,16 +35,17 @@ const NAMED: usize = 3;
 
 impl fmt::Display for BlockedDrain {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} pods are left on node {}", self.left, self.node)?;
+        let left = if self.left == 1 { "1 pod is".to_owned() } else { format!("{} pods are", self.left) };
+        write!(f, "{left} left on node {}", self.node)?;
         for held in &self.held {
             let pods = named(&held.pods);
             match held.budgets.as_slice() {
-                [budget] => write!(f, ", budget {budget} allows no disruption of {pods}")?,
-                several => write!(f, ", {} budgets ({}) are on {pods}", several.len(), several.join(", "))?,
+                [budget] => write!(f, ", PDB {budget} allows no eviction of {pods}")?,
+                several => write!(f, ", PDBs {} all cover {pods}, so every eviction fails", several.join(", "))?,
             }
         }
         if !self.terminating.is_empty() {
-            write!(f, ", {} end too slowly", named(&self.terminating))?;
+            write!(f, ", still terminating: {}", named(&self.terminating))?;
         }
         Ok(())
     }
@@ -121,19 +122,19 @@ mod tests {
             assert_eq!(blocked(&NodeName::new("worker-0"), pods, budgets).to_string(), expect);
         };
         let cart = || pod("cart-1", "cart", "ReplicaSet");
-        check(&[cart()], &[budget("cart", "cart", 1)], "1 pods are left on node worker-0");
+        check(&[cart()], &[budget("cart", "cart", 1)], "1 pod is left on node worker-0");
         check(
             &[cart(), pod("log-1", "log", "DaemonSet")],
             &[budget("cart", "cart", 0), budget("other", "other", 0)],
-            "1 pods are left on node worker-0, budget shop/cart allows no disruption of shop/cart-1",
+            "1 pod is left on node worker-0, PDB shop/cart allows no eviction of shop/cart-1",
         );
         check(
             &[cart()],
             &[budget("a", "cart", 1), budget("b", "cart", 1)],
-            "1 pods are left on node worker-0, 2 budgets (shop/a, shop/b) are on shop/cart-1",
+            "1 pod is left on node worker-0, PDBs shop/a, shop/b all cover shop/cart-1, so every eviction fails",
         );
         let mut ending = cart();
         ending.metadata.deletion_timestamp = Some(serde_json::from_value(json!("2026-03-01T12:00:00Z")).unwrap());
-        check(&[ending], &[], "1 pods are left on node worker-0, shop/cart-1 end too slowly");
+        check(&[ending], &[], "1 pod is left on node worker-0, still terminating: shop/cart-1");
     }
 }

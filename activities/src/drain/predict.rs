@@ -77,17 +77,17 @@ pub enum BlockCause {
 impl fmt::Display for BlockCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::SeveralBudgets => "is under several budgets: no eviction passes",
-            Self::BudgetForbids => "its budget never allows an eviction",
-            Self::BudgetFailed => "its budget can't be reckoned and allows no eviction",
-            Self::BudgetWithoutPlace => "its budget waits for replacements that have no other node to run on",
-            Self::BudgetShort => "its budget allows no eviction now",
-            Self::VirtualMachine => "is a virtual machine that can't be moved",
-            Self::Terminating => "is being deleted and does not end",
+            Self::SeveralBudgets => "is covered by several PDBs: every eviction fails",
+            Self::BudgetForbids => "its PDB never allows an eviction",
+            Self::BudgetFailed => "its PDB can't count its pods and allows no eviction",
+            Self::BudgetWithoutPlace => "its PDB waits for replacement pods, and no other node can run them",
+            Self::BudgetShort => "its PDB allows no eviction now",
+            Self::VirtualMachine => "is a virtual machine that can't be live-migrated",
+            Self::Terminating => "is stuck terminating",
             Self::LocalVolume => "its volume is on this node: it is down until the node is back",
-            Self::Pinned => "only this node is what it asks for: it is down until the node is back",
+            Self::Pinned => "can run only on this node: it is down until the node is back",
             Self::NoRoom => "no other node has room for it",
-            Self::Bare => "nothing makes it anew: it is lost",
+            Self::Bare => "has no controller to recreate it: it is lost",
         })
     }
 }

@@ -4,6 +4,7 @@ use serde_json::{Deserializer, Value};
 use windlass_engine::ActivityError;
 
 use super::{ConditionalEdges, UpdateGraph};
+use crate::parse::decode;
 use crate::release::Release;
 
 /// Reads saved graphs as one, and says where it was read.
@@ -30,7 +31,7 @@ pub(crate) async fn read(files: &[String], from: &Release) -> Result<(UpdateGrap
         {
             let found = Release { version: here.version.clone(), image: here.payload.clone() };
             let why = format!(
-                "is of another architecture: it has {} as {}, the cluster runs {}",
+                "is for another architecture: it has {} as {}, the cluster runs {}",
                 from.version,
                 found.digest(),
                 from.digest()
@@ -45,27 +46,15 @@ pub(crate) async fn read(files: &[String], from: &Release) -> Result<(UpdateGrap
 
 /// The graph in a file as people save it: with the headers of the answer above it, or in the encoding of PowerShell.
 fn parse(bytes: &[u8]) -> Result<UpdateGraph, String> {
-    let text = decoded(bytes);
-    let begin = text.find('{').ok_or("holds no JSON")?;
+    let text = decode(bytes).map_err(|error| format!("can't be read: {error}"))?;
+    let begin = text.find('{').ok_or("is not JSON")?;
     let first = Deserializer::from_str(&text[begin..]).into_iter::<Value>().next();
-    let value = first.ok_or("holds no JSON")?.map_err(|error| format!("is not whole JSON: {error}"))?;
+    let value = first.ok_or("is not JSON")?.map_err(|error| format!("is incomplete JSON: {error}"))?;
     if let (Some(kind), Some(said)) = (value["kind"].as_str(), value["value"].as_str()) {
-        return Err(format!("holds an error of the update service instead ({kind}: {said})"));
+        return Err(format!("is an error from the update service ({kind}: {said})"));
     }
-    let graph: UpdateGraph = serde_json::from_value(value).map_err(|error| format!("holds no update graph: {error}"))?;
+    let graph: UpdateGraph = serde_json::from_value(value).map_err(|error| format!("is not an update graph: {error}"))?;
     if graph.nodes.is_empty() { Err("has no releases: is the channel's name right?".to_owned()) } else { Ok(graph) }
-}
-
-fn decoded(bytes: &[u8]) -> String {
-    let wide = |unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes[2..].chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
-        String::from_utf16_lossy(&units)
-    };
-    match bytes {
-        [0xff, 0xfe, ..] => wide(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => wide(u16::from_be_bytes),
-        _ => String::from_utf8_lossy(bytes).into_owned(),
-    }
 }
 
 impl UpdateGraph {
@@ -121,13 +110,13 @@ mod tests {
     #[test]
     fn what_holds_no_graph_says_what_it_holds() {
         let check = |text: &str, expect: &str| assert_eq!(parse(text.as_bytes()).unwrap_err(), expect);
-        check("<html>log in</html>", "holds no JSON");
+        check("<html>log in</html>", "is not JSON");
         check(
             r#"{"kind": "invalid_params", "value": "mandatory client parameters missing: channel"}"#,
-            "holds an error of the update service instead (invalid_params: mandatory client parameters missing: channel)",
+            "is an error from the update service (invalid_params: mandatory client parameters missing: channel)",
         );
         check(r#"{"nodes": [], "edges": []}"#, "has no releases: is the channel's name right?");
-        assert!(parse(&GRAPH.as_bytes()[..100]).unwrap_err().starts_with("is not whole JSON"));
+        assert!(parse(&GRAPH.as_bytes()[..100]).unwrap_err().starts_with("is incomplete JSON"));
     }
 
     #[tokio::test]

@@ -41,7 +41,7 @@ pub(crate) async fn fetch(
     query: &GraphQuery<'_>,
 ) -> Result<(UpdateGraph, String), String> {
     let upstream = upstream.filter(|url| !url.is_empty()).unwrap_or(DEFAULT);
-    let url: Uri = upstream.parse().map_err(|error| format!("the update service's address is none: {error}"))?;
+    let url: Uri = upstream.parse().map_err(|error| format!("the update service's address is not valid: {error}"))?;
     let address = shown(&url);
     let graph = |architecture: &str| {
         let path = path_and_query(&url, &query.text(architecture));
@@ -54,9 +54,9 @@ pub(crate) async fn fetch(
             } else {
                 ask(cluster, &url, &path).await
             };
-            let body = body.map_err(|cause| format!("the update service {address} can't be asked from here: {cause}"))?;
+            let body = body.map_err(|cause| format!("the update service {address} can't be reached from here: {cause}"))?;
             serde_json::from_slice::<UpdateGraph>(&body)
-                .map_err(|error| format!("the update service {address} did not answer with a graph: {error}"))
+                .map_err(|error| format!("the update service {address} did not return an update graph: {error}"))
         }
     };
     let found = graph(&query.architecture).await?;
@@ -203,14 +203,14 @@ async fn attempt(cluster: &Cluster, url: &Uri, path: &str, proxy: Option<&Uri>, 
     match trusted.read(cluster).await {
         Ok(authorities) if authorities.is_empty() => Err(cause),
         Ok(authorities) => exchange(url, path, proxy, Some(authorities)).await,
-        Err(unread) => Err(format!("{cause}, and the cluster's own authorities can't be read: {unread}")),
+        Err(unread) => Err(format!("{cause}, and the cluster's own CA bundle can't be read: {unread}")),
     }
 }
 
 /// One request on the same HTTP and TLS stack as the cluster's, without its credentials.
 async fn exchange(url: &Uri, path: &str, proxy: Option<&Uri>, authorities: Option<Vec<Vec<u8>>>) -> Result<Answer, String> {
     let base = base(url);
-    let mut config = Config::new(base.parse().map_err(|error| format!("{base:?} is not an address: {error}"))?);
+    let mut config = Config::new(base.parse().map_err(|error| format!("{base:?} is not a valid address: {error}"))?);
     config.default_retry = false;
     config.connect_timeout = Some(CONNECT_LIMIT);
     config.proxy_url = proxy.cloned();
@@ -229,7 +229,7 @@ async fn exchange(url: &Uri, path: &str, proxy: Option<&Uri>, authorities: Optio
 fn refusal(answer: &Answer) -> String {
     let said = serde_json::from_slice::<serde_json::Value>(&answer.body).ok();
     let said = said.and_then(|said| said["value"].as_str().map(|text| format!(": {text}")));
-    format!("it answers {}{}", answer.status, said.unwrap_or_default())
+    format!("it answered {}{}", answer.status, said.unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -56,7 +56,7 @@ pub(crate) async fn send(client: Client, request: Request<kube::client::Body>) -
     let (parts, body) = client.send(request).await.map_err(|error| root_cause(&error))?.into_parts();
     let body = Limited::new(body, LARGEST_ANSWER).collect().await.map_err(|error| {
         let cause: &(dyn std::error::Error + 'static) = error.as_ref();
-        format!("the answer broke off or is larger than {LARGEST_ANSWER} bytes: {}", root_cause(cause))
+        format!("the answer was cut off or is larger than {LARGEST_ANSWER} bytes: {}", root_cause(cause))
     })?;
     Ok(Answer { status: parts.status, body: body.to_bytes().to_vec() })
 }

@@ -75,7 +75,7 @@ impl Activity for ProbeHealth {
     type Output = ProbesWell;
 
     fn summary(&self) -> String {
-        format!("ask the health probes for {}", self.label)
+        format!("run the health probes for {}", self.label)
     }
 
     fn assumed(&self) -> Option<ProbesWell> {
@@ -89,7 +89,7 @@ impl Activity for ProbeHealth {
             if troubles.is_empty() {
                 break;
             }
-            cx.progress(format!("asking again: {troubles}"));
+            cx.progress(format!("retrying: {troubles}"));
             cx.sleep(BETWEEN_TRIES).await;
             findings = look(cx.world(), &self.probes).await;
         }

@@ -47,7 +47,7 @@ pub(super) async fn look(cluster: &Cluster, probe: &PrometheusProbe) -> Finding 
     let alerts = ask(cluster, &url, access).await.and_then(|answer| read(&answer));
     match alerts {
         Ok(alerts) => judge(alerts, &probe.allow),
-        Err(cause) => Finding::unknown("alerts", format!("{} does not tell: {cause}", probe.url)),
+        Err(cause) => Finding::unknown("alerts", format!("can't be read from {}: {cause}", probe.url)),
     }
 }
 
@@ -74,10 +74,10 @@ fn judge(mut alerts: Vec<Alert>, allow: &[String]) -> Finding {
         }
         return Finding::bad("alerts", lines.join("; "));
     }
-    let mut text = "no critical alert fires".to_owned();
+    let mut text = "no critical alert is firing".to_owned();
     if !known.is_empty() {
         let names: Vec<&str> = known.iter().map(Alert::name).collect();
-        text = format!("{text} but those that may: {}", names.join(", "));
+        text = format!("{text} except those allowed: {}", names.join(", "));
     }
     Finding::well("alerts", text)
 }
@@ -99,7 +99,7 @@ impl Alert {
         let whose = if whose.is_empty() { String::new() } else { format!(" ({})", whose.join(", ")) };
         let told = ["summary", "message", "description"].into_iter().find_map(|key| self.annotations.get(key));
         let told = told.map(|text| format!(": {}", trimmed(text))).unwrap_or_default();
-        format!("{} fires since {}{whose}{told}", self.name(), self.active_at)
+        format!("{} has been firing since {}{whose}{told}", self.name(), self.active_at)
     }
 }
 
@@ -123,26 +123,29 @@ mod tests {
             let alerts = read(&Answer { status: StatusCode::OK, body }).unwrap();
             assert_eq!(judge(alerts, &["TargetDown".to_owned()]).to_string(), expect);
         };
-        check(&[], "alerts: no critical alert fires");
+        check(&[], "alerts: no critical alert is firing");
         check(
             &[
                 alert("Watchdog", "none", "firing"),
                 alert("ShopDown", "warning", "firing"),
                 alert("ShopDown", "critical", "pending"),
             ],
-            "alerts: no critical alert fires",
+            "alerts: no critical alert is firing",
         );
         check(
             &[alert("ShopDown", "critical", "firing"), alert("TargetDown", "critical", "firing")],
-            "alerts: ShopDown fires since 2026-03-01T12:00:00Z (namespace shop): all is lost",
+            "alerts: ShopDown has been firing since 2026-03-01T12:00:00Z (namespace shop): all is lost",
         );
         check(
             &[alert("TargetDown", "critical", "firing"), alert(RAISED_BY_US[0], "critical", "firing")],
-            "alerts: no critical alert fires but those that may: MachineConfigControllerPausedPoolKubeletCA, TargetDown",
+            "alerts: no critical alert is firing except those allowed: MachineConfigControllerPausedPoolKubeletCA, TargetDown",
         );
         check(
             &vec![alert("A", "critical", "firing"); 12],
-            &format!("alerts: {}and 2 more", "A fires since 2026-03-01T12:00:00Z (namespace shop): all is lost; ".repeat(10)),
+            &format!(
+                "alerts: {}and 2 more",
+                "A has been firing since 2026-03-01T12:00:00Z (namespace shop): all is lost; ".repeat(10)
+            ),
         );
     }
 

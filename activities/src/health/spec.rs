@@ -1,4 +1,9 @@
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
 use serde::{Deserialize, Serialize};
+
+use crate::parse::{one_or_many, read_yaml};
 
 /// Each probe is asked at once with all others; more than this is a monitoring system, which has alerts.
 const MOST_PROBES: usize = 50;
@@ -16,10 +21,10 @@ pub struct HealthProbes {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prometheus: Option<PrometheusProbe>,
     /// Addresses that must answer.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub http: Vec<HttpProbe>,
     /// Commands that must succeed.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub commands: Vec<CommandProbe>,
 }
 
@@ -36,7 +41,7 @@ pub struct PrometheusProbe {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_file: Option<String>,
     /// Alerts that may fire.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub allow: Vec<String>,
 }
 
@@ -64,7 +69,7 @@ pub struct CommandProbe {
     /// The program, looked for as a shell would.
     pub program: String,
     /// Its arguments; they stand in the journal, so no secret may be among them.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub args: Vec<String>,
     /// When it is killed, with all it started.
     #[serde(default = "usual_command_seconds")]
@@ -79,12 +84,44 @@ fn usual_command_seconds() -> u32 {
     USUAL_COMMAND_SECONDS
 }
 
+/// What a file of probes may have.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ProbesFile {
+    #[serde(default)]
+    prometheus: Option<PrometheusProbe>,
+    #[serde(default, deserialize_with = "one_or_many")]
+    http: Vec<HttpProbe>,
+    #[serde(default, deserialize_with = "one_or_many")]
+    commands: Vec<CommandProbe>,
+    #[serde(default)]
+    probes: Option<HealthProbes>,
+}
+
 impl HealthProbes {
-    /// Reads a file, in the form that docs/canary.md shows under `probes`, and checks it.
+    /// Reads a file, in the form that docs/canary.md shows, and checks it. The probes may stand under `probes`, as they do in a
+    /// canary file.
     pub fn parse(yaml: &str) -> Result<Self, String> {
-        let probes: Self = serde_saphyr::from_str(yaml).map_err(|error| error.to_string().lines().take(1).collect::<String>())?;
+        let is_blank = yaml.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#'));
+        let ProbesFile { prometheus, http, commands, probes } = if is_blank { ProbesFile::default() } else { read_yaml(yaml)? };
+        let beside = Self { prometheus, http, commands };
+        let probes = match probes {
+            Some(_) if !beside.is_empty() => {
+                return Err("it has probes under `probes` and beside it; keep them in one place".to_owned());
+            }
+            Some(probes) => probes,
+            None => beside,
+        };
+        if probes.is_empty() {
+            return Err("there are no probes in it; add prometheus, http or commands, or leave --probes out".to_owned());
+        }
         probes.check()?;
         Ok(probes)
+    }
+
+    /// Refuses programs that this machine does not have, which would otherwise be found out in the night.
+    pub fn check_programs(&self) -> Result<(), String> {
+        self.commands.iter().try_for_each(CommandProbe::check_program)
     }
 
     /// Whether there is nothing to ask.
@@ -124,23 +161,53 @@ impl HealthProbes {
             }
             if !(1..=LONGEST_COMMAND_SECONDS).contains(&probe.timeout_seconds) {
                 let seconds = probe.timeout_seconds;
-                return Err(format!("{} may take 1 to {LONGEST_COMMAND_SECONDS} s, not {seconds}", probe.program));
+                return Err(format!(
+                    "probe {}: timeout_seconds must be 1 to {LONGEST_COMMAND_SECONDS}, not {seconds}",
+                    probe.program
+                ));
             }
         }
         Ok(())
     }
 }
 
+impl CommandProbe {
+    fn check_program(&self) -> Result<(), String> {
+        let program = self.program.trim();
+        if is_there(program) {
+            return Ok(());
+        }
+        match program.split_once(char::is_whitespace) {
+            Some((first, arguments)) if is_there(first) => {
+                let arguments = arguments.split_whitespace().collect::<Vec<_>>().join(", ");
+                Err(format!("probe {program:?} has its arguments in `program`; write {{program: {first}, args: [{arguments}]}}"))
+            }
+            Some(_) | None => {
+                Err(format!("probe {program:?}: this machine has no such program; install it, or correct its path"))
+            }
+        }
+    }
+}
+
+/// Whether a program can be started: by its path, or from a folder of `$PATH`.
+fn is_there(program: &str) -> bool {
+    let can_run = |path: &Path| path.metadata().is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o111 != 0);
+    if program.contains('/') {
+        return can_run(Path::new(program));
+    }
+    std::env::var_os("PATH").is_some_and(|path| std::env::split_paths(&path).any(|folder| can_run(&folder.join(program))))
+}
+
 /// The error does not repeat the address where it may hold a password.
 fn check_url(text: &str) -> Result<(), String> {
     let url: http::Uri = text.parse().map_err(|error| format!("{text:?} is not an address: {error}"))?;
     let Some(authority) = url.authority() else {
-        return Err(format!("{text:?} is not a whole address; write https://host/path"));
+        return Err(format!("{text:?} is not a complete address; write https://host/path"));
     };
     if authority.as_str().contains('@') {
         let host = authority.host();
         return Err(format!(
-            "the address at {host} holds a password, which would stand in the journal; name a token_file instead"
+            "the address at {host} contains a password, which would end up in the journal; remove it (prometheus has token_file)"
         ));
     }
     match url.scheme_str() {
@@ -172,7 +239,7 @@ mod tests {
         check(&HealthProbes::default(), "");
         check(&http("https://shop.example.com/healthz?deep=1", 204), "");
         check(&http("shop.example.com", 200), "neither an http");
-        check(&http("/healthz", 200), "not a whole address");
+        check(&http("/healthz", 200), "not a complete address");
         check(&http("ftp://shop.example.com/", 200), "neither an http");
         check(&http("https://shop.example.com/", 42), "can never answer with status 42");
         check(&command(" ", 5), "names no program");
@@ -182,6 +249,39 @@ mod tests {
             &HealthProbes { commands: vec![command("true", 5).commands[0].clone(); 51], ..HealthProbes::default() },
             "more than 50",
         );
+    }
+
+    #[test]
+    fn a_file_without_probes_is_refused() {
+        for text in ["# commands:\n# - {program: /bin/true}\n", "", "commands:\n", "{}", "probes:\n", "probes: {http: []}"] {
+            let problem = HealthProbes::parse(text).unwrap_err();
+            assert_eq!(problem, "there are no probes in it; add prometheus, http or commands, or leave --probes out", "{text}");
+        }
+    }
+
+    #[test]
+    fn probes_are_taken_from_under_their_heading() {
+        let plain = HealthProbes::parse("commands:\n- {program: 'true', args: [--all]}\n").unwrap();
+        assert_eq!(HealthProbes::parse("probes:\n  commands:\n  - {program: 'true', args: [--all]}\n").as_ref(), Ok(&plain));
+        assert_eq!(HealthProbes::parse("commands: {program: 'true', args: --all}").as_ref(), Ok(&plain));
+        let both = HealthProbes::parse("probes: {commands: {program: a}}\ncommands: {program: b}").unwrap_err();
+        assert!(both.contains("keep them in one place"), "{both}");
+    }
+
+    #[test]
+    fn a_program_that_is_not_there_is_found_before_it_is_needed() {
+        let check = |program: &str, expect: Result<(), &str>| {
+            assert_eq!(command(program, 5).check_programs(), expect.map_err(str::to_owned), "{program}");
+        };
+        check("/bin/sh", Ok(()));
+        check("sh", Ok(()));
+        check(
+            "/nonexistent/check",
+            Err("probe \"/nonexistent/check\": this machine has no such program; install it, or correct its path"),
+        );
+        check("/bin", Err("probe \"/bin\": this machine has no such program; install it, or correct its path"));
+        let apart = "probe \"/bin/sh --all -x\" has its arguments in `program`; write {program: /bin/sh, args: [--all, -x]}";
+        check("/bin/sh --all -x", Err(apart));
     }
 
     #[test]

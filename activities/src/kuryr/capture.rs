@@ -30,7 +30,7 @@ impl Activity for CaptureKuryr {
     type Output = KuryrInventory;
 
     fn summary(&self) -> String {
-        format!("find everything that Kuryr made for this cluster in cloud {}", self.cloud)
+        format!("find everything that Kuryr created for this cluster in cloud {}", self.cloud)
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<KuryrInventory, ActivityError> {
@@ -57,7 +57,7 @@ impl InCluster {
         let name = infrastructure.status.infrastructure_name;
         if name.is_empty() {
             let why =
-                "infrastructures/cluster tells no infrastructureName, so nothing in the cloud can be told to be this cluster's";
+                "infrastructures/cluster has no infrastructureName, so this cluster's resources can't be identified in the cloud";
             return Err(ActivityError::permanent("nameless", why));
         }
         Ok(Self {
@@ -193,7 +193,7 @@ fn networks(inventory: &mut KuryrInventory, named: &InCluster, found: &InCloud, 
             continue;
         }
         if !carries(net, tag) {
-            not_ours.push(format!("network {} ({}) is named by a KuryrNetwork and lacks the tag {tag}", net.id, net.name));
+            not_ours.push(format!("network {} ({}) belongs to a KuryrNetwork but lacks the tag {tag}", net.id, net.name));
             continue;
         }
         let own = net.subnets.iter().map(String::as_str);
@@ -222,7 +222,7 @@ fn balancers(inventory: &mut KuryrInventory, named: &InCluster, found: &InCloud,
         match by {
             _ if balancer.carries(tag) => inventory.balancers.push(name(balancer)),
             Some(by) => not_ours.push(format!(
-                "load balancer {} ({}) is named by KuryrLoadBalancer {}/{} and lacks the tag {tag}",
+                "load balancer {} ({}) belongs to KuryrLoadBalancer {}/{} but lacks the tag {tag}",
                 balancer.id,
                 balancer.name,
                 by.namespace_name(),
@@ -245,7 +245,7 @@ fn groups(inventory: &mut KuryrInventory, named: &InCluster, found: &InCloud, ta
             inventory.groups.push(name(group));
         } else if is_named {
             let line =
-                format!("security group {} ({}) is named by a KuryrNetworkPolicy and lacks the tag {tag}", group.id, group.name);
+                format!("security group {} ({}) belongs to a KuryrNetworkPolicy but lacks the tag {tag}", group.id, group.name);
             not_ours.push(line);
         }
     }
@@ -259,12 +259,15 @@ fn router(named: &InCluster, found: &InCloud, tag: &str) -> Result<Option<KuryrR
     let there: Vec<&Router> = ids.into_iter().filter_map(|id| found.routers.get(id)).collect();
     if there.len() > 1 {
         let all = there.iter().map(|router| router.id.as_str()).collect::<Vec<_>>().join(", ");
-        let message = format!("Kuryr's networks hang on several routers: {all}; that is not understood here; clean up by hand");
+        let message = format!(
+            "Kuryr's networks are attached to several routers: {all}; windlass does not support that; clean \
+                               up by hand"
+        );
         return Err(ActivityError::permanent("several-routers", message));
     }
     let Some(&router) = there.first() else { return Ok(None) };
     let stays = if router.description == INSTALLERS {
-        Some("the installer made it".to_owned())
+        Some("the installer created it".to_owned())
     } else if carries(router, tag) {
         None
     } else {

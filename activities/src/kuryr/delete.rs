@@ -119,7 +119,7 @@ impl Activity for DeleteCloudObject {
         let (mut already, mut asked) = (true, false);
         loop {
             let Some(look) = self.look(&cloud).await? else {
-                return Ok(CloudObjectGone { already, evidence: format!("{} {} is not there", self.kind, self.id) });
+                return Ok(CloudObjectGone { already, evidence: format!("{} {} does not exist", self.kind, self.id) });
             };
             already = false;
             if look.state.starts_with("PENDING") {
@@ -135,7 +135,7 @@ impl Activity for DeleteCloudObject {
                     Ok(()) if self.kind == CloudKind::LoadBalancer => asked = true,
                     Ok(()) => continue,
                     Err(CallFailed::Conflict(said)) => {
-                        cx.progress(format!("{} {} is still needed: {said}", self.kind, self.name));
+                        cx.progress(format!("{} {} is still in use: {said}", self.kind, self.name));
                     }
                     Err(CallFailed::Other(error)) => return Err(error),
                 }
@@ -145,10 +145,10 @@ impl Activity for DeleteCloudObject {
     }
 
     async fn probe(&self, cx: ActivityContext<Cluster>) -> Result<Probe<CloudObjectGone>, ActivityError> {
-        let evidence = format!("{} {} is not there", self.kind, self.id);
+        let evidence = format!("{} {} does not exist", self.kind, self.id);
         Ok(match self.look(&cx.world().cloud(&self.cloud).await?).await? {
             None => Probe::Happened { output: CloudObjectGone { already: false, evidence: evidence.clone() }, evidence },
-            Some(look) if look.state.is_empty() => Probe::DidNotHappen(format!("{} {} is there", self.kind, self.id)),
+            Some(look) if look.state.is_empty() => Probe::DidNotHappen(format!("{} {} still exists", self.kind, self.id)),
             Some(look) => Probe::DidNotHappen(format!("{} {} is {}", self.kind, self.id, look.state)),
         })
     }
@@ -188,8 +188,7 @@ impl DeleteCloudObject {
 
     fn not_ours(&self) -> ActivityError {
         let message = format!(
-            "{} {} ({}) does not carry the tag {}, so it is not this cluster's; nothing was deleted; look at \
-             `openstack {} show {}`",
+            "{} {} ({}) does not have the tag {}, so it is not this cluster's; nothing was deleted; check `openstack {} show {}`",
             self.kind,
             self.id,
             self.name,
@@ -203,8 +202,8 @@ impl DeleteCloudObject {
     fn broken(&self) -> ActivityError {
         let (kind, id) = (self.kind, &self.id);
         let message = format!(
-            "{kind} {id} ({}) went into ERROR instead of going; the cloud's administrators can mend that with \
-             `openstack loadbalancer failover {id}`, then retry",
+            "{kind} {id} ({}) went into ERROR instead of being deleted; a cloud administrator can fix that with `openstack \
+             loadbalancer failover {id}`, then retry",
             self.name
         );
         ActivityError::permanent("balancer-error", message)

@@ -38,7 +38,7 @@ impl Activity for DetachSubnet {
     type Output = Detached;
 
     fn summary(&self) -> String {
-        format!("take subnet {} off router {} in cloud {}", self.subnet, self.router, self.cloud)
+        format!("detach subnet {} from router {} in cloud {}", self.subnet, self.router, self.cloud)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -58,7 +58,7 @@ impl Activity for DetachSubnet {
         };
         if !carries(&network, &self.tag) || subnet.network_id != network.id {
             let (id, net, tag) = (&self.subnet, &network.id, &self.tag);
-            let message = format!("subnet {id} is not one of network {net} with the tag {tag}; nothing was changed");
+            let message = format!("subnet {id} does not belong to network {net} with the tag {tag}; nothing was changed");
             return Err(ActivityError::permanent("not-ours", message));
         }
         let ports: Vec<Port> = cloud.list(&[("network_id", &self.network), ("device_id", &self.router)]).await?;
@@ -69,7 +69,7 @@ impl Activity for DetachSubnet {
         match cloud.change::<Router>(Method::PUT, &self.router, "remove_router_interface", &body).await {
             Ok(_) => Ok(Detached { already: false }),
             Err(CallFailed::Conflict(said)) => {
-                let message = format!("subnet {} can't be taken off router {}: {said}", self.subnet, self.router);
+                let message = format!("subnet {} can't be detached from router {}: {said}", self.subnet, self.router);
                 Err(ActivityError::transient("in-use", message))
             }
             // Of a network with several subnets, this one was off it already.
@@ -108,7 +108,7 @@ impl Activity for RemoveSubPorts {
     type Output = SubPortsRemoved;
 
     fn summary(&self) -> String {
-        format!("take Kuryr's ports off trunk {} in cloud {}", self.name, self.cloud)
+        format!("remove Kuryr's ports from trunk {} in cloud {}", self.name, self.cloud)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -123,7 +123,7 @@ impl Activity for RemoveSubPorts {
         let cloud = cx.world().cloud(&self.cloud).await?;
         let Some(trunk) = cloud.get::<Trunk>(&self.trunk).await? else { return Ok(SubPortsRemoved { removed: 0 }) };
         if !carries(&trunk, &self.tag) {
-            let message = format!("trunk {} does not carry the tag {}; nothing was changed", self.trunk, self.tag);
+            let message = format!("trunk {} does not have the tag {}; nothing was changed", self.trunk, self.tag);
             return Err(ActivityError::permanent("not-ours", message));
         }
         // Pods came since the ports were written down; what carries the tag is Kuryr's, since the node's own port is no sub-port.

@@ -84,7 +84,7 @@ impl Activity for RemoveFinalizers {
     type Output = FinalizersRemoved;
 
     fn summary(&self) -> String {
-        format!("take the finalizer {} off all {}", self.of.finalizer(), self.of.plural())
+        format!("remove the finalizer {} from all {}", self.of.finalizer(), self.of.plural())
     }
 
     fn requests(&self) -> Vec<String> {
@@ -107,7 +107,7 @@ impl Activity for RemoveFinalizers {
             Finalized::KuryrNetworkPolicies => strip::<KuryrNetworkPolicy>(&cx, finalizer).await?,
             Finalized::Networks => strip::<KuryrNetwork>(&cx, finalizer).await?,
         };
-        let evidence = format!("{removed} {} lost {finalizer}; none has it any more", self.of.plural());
+        let evidence = format!("{removed} {} had {finalizer} removed; none has it any more", self.of.plural());
         Ok(FinalizersRemoved { removed, evidence })
     }
 }
@@ -137,7 +137,7 @@ async fn strip<K: View>(cx: &ActivityContext<Cluster>, finalizer: &str) -> Resul
             }
         }
     }
-    let message = format!("{} with {finalizer} keep coming; find out what makes them, then retry", K::plural(&()));
+    let message = format!("{} with {finalizer} keep appearing; find out what creates them, then retry", K::plural(&()));
     Err(ActivityError::transient("keep-coming", message))
 }
 

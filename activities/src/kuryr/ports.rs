@@ -65,7 +65,7 @@ impl Activity for DeletePorts {
         loop {
             let Some(network) = cloud.get::<Network>(&self.network).await? else { return Ok(PortsDeleted { deleted }) };
             if !carries(&network, &self.tag) {
-                let message = format!("network {} does not carry the tag {}; nothing was deleted", self.network, self.tag);
+                let message = format!("network {} does not have the tag {}; nothing was deleted", self.network, self.tag);
                 return Err(ActivityError::permanent("not-ours", message));
             }
             let ports: Vec<Port> = cloud.list(&[("network_id", &self.network)]).await?;
@@ -88,7 +88,7 @@ impl Activity for DeletePorts {
                 }
             }
             if let Some(said) = held {
-                cx.progress(format!("some of {count} ports of network {} are still needed: {said}", self.name));
+                cx.progress(format!("some of the {count} ports of network {} are still in use: {said}", self.name));
                 cx.sleep(PAUSE).await;
             }
         }
@@ -106,8 +106,8 @@ fn ours(network: &str, ports: Vec<Port>, tag: &str) -> Result<Vec<Port>, Activit
         others.iter().take(NAMED).map(|port| format!("{} ({:?}, of {:?})", port.id, port.name, port.device_owner)).collect();
     let more = if others.len() > NAMED { ", …" } else { "" };
     let message = format!(
-        "{} ports of network {network} do not carry the tag {tag}: {}{more}; nothing was deleted; look at them with \
-         `openstack port show`, delete or tag them, then retry",
+        "{} ports of network {network} do not have the tag {tag}: {}{more}; nothing was deleted; check them with `openstack \
+         port show`, delete or tag them, then retry",
         others.len(),
         named.join(", ")
     );

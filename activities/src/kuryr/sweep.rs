@@ -31,7 +31,7 @@ impl Activity for SweepKuryr {
     type Output = KuryrSwept;
 
     fn summary(&self) -> String {
-        format!("make sure that nothing of Kuryr's is left in cloud {}", self.cloud)
+        format!("check that nothing of Kuryr is left in cloud {}", self.cloud)
     }
 
     fn assumed(&self) -> Option<KuryrSwept> {
@@ -57,11 +57,7 @@ impl Activity for SweepKuryr {
         let stays = stays.into_iter().chain(left.not_ours).collect::<Vec<_>>();
         let stays = if stays.is_empty() { String::new() } else { format!("; left alone: {}", stays.join("; ")) };
         Ok(KuryrSwept {
-            evidence: format!(
-                "nothing of Kuryr's with the tag {} is left in cloud {}{stays}",
-                tag_of(&named.cluster),
-                self.cloud
-            ),
+            evidence: format!("nothing of Kuryr with the tag {} is left in cloud {}{stays}", tag_of(&named.cluster), self.cloud),
         })
     }
 }

@@ -67,7 +67,10 @@ impl Fence {
                 // It is the login that has ended, whichever call finds out.
                 Err(error) if error.is_unauthorized() => return Err(error),
                 Err(error) => {
-                    return Err(refused(Failure::NotSent(format!("whether the cluster is still ours is not known: {error}"))));
+                    return Err(refused(Failure::NotSent(format!(
+                        "can't tell whether this worker still holds the cluster's \
+                                                                 lease: {error}"
+                    ))));
                 }
             };
             self.check(standing.as_ref(), link.time.at(link.clock.now()))
@@ -76,7 +79,7 @@ impl Fence {
                 return Ok(Passage { fence: self.clone(), settled: false });
             }
         }
-        Err(refused(Failure::NotSent("the look at the lease took too long each time to be relied on".to_owned())))
+        Err(refused(Failure::NotSent("each check of the lease took too long to be reliable".to_owned())))
     }
 
     /// Whether a write of ours may still take effect.

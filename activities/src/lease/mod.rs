@@ -16,7 +16,7 @@ pub use holder::{Claim, Holder};
 pub use keep::{Held, Release};
 pub(crate) use record::Standing;
 pub use record::{Adopter, Lost, Owner};
-pub use take::{LeaseError, Taking, Tell, look, take};
+pub use take::{LeaseError, Taking, Tell, adopted_by_others, look, take};
 
 use std::time::Duration;
 

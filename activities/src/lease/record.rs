@@ -79,7 +79,7 @@ impl fmt::Display for Lost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.to {
             Some(owner) => write!(f, "cluster {} is now driven by {owner}", self.cluster),
-            None => write!(f, "the lease of cluster {} was given back or deleted by somebody else", self.cluster),
+            None => write!(f, "the lease of cluster {} was released or deleted by someone else", self.cluster),
         }
     }
 }

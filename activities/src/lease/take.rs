@@ -1,5 +1,6 @@
 //! Taking a lease: watch, compare and swap, and wait until nothing of the last holder's can be on its way.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -78,6 +79,16 @@ pub async fn look(cluster: &Cluster, us: Option<&Holder>, tell: Tell<'_>) -> Res
     }
 }
 
+/// The runs of our journal that other journals continue, as far as the lease remembers; takes nothing.
+///
+/// # Errors
+/// When the lease can't be read.
+pub async fn adopted_by_others(cluster: &Cluster, us: &Holder) -> Result<BTreeSet<RunId>, CallError> {
+    let standing = read(cluster).await?;
+    let adopted = standing.into_iter().flat_map(|standing| standing.adopted);
+    Ok(adopted.filter(|(_, adopter)| adopter.journal != us.journal).map(|(run, _)| run).collect())
+}
+
 /// Takes the lease, and in the same write the runs that are adopted. Returns when no write of another holder can take
 /// effect any more; from then on every write over this connection looks at the lease first.
 pub async fn take(
@@ -109,7 +120,10 @@ pub async fn take(
                 let held = Held::new(cluster, fence, claim.holder.journal.clone(), standing);
                 if let Some(other) = other {
                     let who = other.owner.who;
-                    tell(&format!("waiting {} s: so long a last write of {who} may still take effect", SETTLES_WITHIN.as_secs()));
+                    tell(&format!(
+                        "waiting {} s, in which a last write of {who} may still take effect",
+                        SETTLES_WITHIN.as_secs()
+                    ));
                     settle(&held, cluster.at_pace(SETTLES_WITHIN)).await?;
                 }
                 return Ok(held);
@@ -201,7 +215,10 @@ impl<'a> Taker<'a> {
         self.is_told = true;
         let owner = standing.owner.in_words(self.cluster.time());
         let term = standing.term.as_secs();
-        (self.tell)(&format!("the cluster is held by {owner}; watching for up to {term} s whether that worker still lives"));
+        (self.tell)(&format!(
+            "the cluster's lease is held by {owner}; watching for up to {term} s whether that worker is still \
+                              alive"
+        ));
     }
 }
 

@@ -69,7 +69,7 @@ async fn the_clusters_id_binds_a_run() {
     assert_eq!(
         cluster.check_identity("another").unwrap_err().to_string(),
         "this run belongs to cluster another, but the kubeconfig leads to cluster 5a2c0f6e-0000-4000-8000-000000000001; \
-         choose that cluster's context with --context"
+         choose the run's cluster with --context"
     );
 }
 

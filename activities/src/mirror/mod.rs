@@ -27,7 +27,7 @@ fn in_words(error: &CallError) -> MirrorError {
     if error.is_forbidden() {
         let permission = error.call.permission();
         return MirrorError::trouble(format!(
-            "permission missing: {permission}; `windlass rbac WORKFLOW --mirror cluster` prints what to have applied for this login"
+            "permission missing: {permission}; `windlass rbac WORKFLOW --mirror cluster` prints the roles that this login needs"
         ));
     }
     match &error.failure {

@@ -227,7 +227,7 @@ fn about(journal: &str, secret: &Secret) -> Result<About, MirrorError> {
     if format.is_some_and(|format| format > u64::from(FORMAT)) {
         return Err(bad("was written by a newer windlass"));
     }
-    serde_json::from_slice(&text).map_err(|error| bad(&format!("can't be understood: {error}")))
+    serde_json::from_slice(&text).map_err(|error| bad(&format!("can't be parsed: {error}")))
 }
 
 fn chunk(secret: &Secret, run: RunId, number: u32, before: ChunkDigest) -> Result<Chunk, MirrorError> {
@@ -239,7 +239,7 @@ fn chunk(secret: &Secret, run: RunId, number: u32, before: ChunkDigest) -> Resul
 }
 
 /// What is said of a Secret whose digest is another.
-const EDITED: &str = "is not as it was written, or not where it was written";
+const EDITED: &str = "was edited or moved";
 
 fn decoded(secret: &Secret, key: &str) -> Result<Vec<u8>, MirrorError> {
     let text = secret.data.get(key).map(String::as_str).unwrap_or_default();

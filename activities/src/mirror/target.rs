@@ -89,7 +89,7 @@ impl ClusterMirror {
         let count = u32::try_from(growth.new.len()).unwrap_or(u32::MAX);
         if about.total().saturating_add(count) > MOST_CHUNKS {
             return Err(MirrorError::trouble(format!(
-                "it is full: {MOST_CHUNKS} secrets of {} KiB, all of them of runs that have not ended",
+                "it is full: {MOST_CHUNKS} secrets of {} KiB, all of them used by open runs",
                 CHUNK_BYTES >> 10
             )));
         }

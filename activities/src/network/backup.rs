@@ -57,7 +57,7 @@ impl Activity for BackUpNetwork {
     type Output = NetworkCopy;
 
     fn summary(&self) -> String {
-        "back up the network's configuration".to_owned()
+        "back up the network configuration".to_owned()
     }
 
     fn assumed(&self) -> Option<NetworkCopy> {

@@ -25,8 +25,9 @@ const WITHOUT_KURYR: Minor = Minor::new(4, 15);
 const MANY_NODES: usize = 150;
 
 /// Hosts are told to reboot when pods have lost their network.
-const LOGIN_NEEDS_PODS: &str = "the kubeconfig has a token of `oc login`, which only pods can check, and they have no network from the \
-    switch to the reboots: nobody could tell the hosts to reboot; take the installer's auth/kubeconfig, or a service account's token";
+const LOGIN_NEEDS_PODS: &str = "the kubeconfig has a token from `oc login`, which stops working between the switch and the \
+                                reboots, because the pods that check it have no network: the hosts could not be rebooted; use \
+                                the installer's auth/kubeconfig, or a service account's token";
 
 /// Looks at everything that would stop a migration half way.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -79,7 +80,7 @@ impl Activity for CheckMigration {
     type Output = MigrationReport;
 
     fn summary(&self) -> String {
-        format!("check what stands in the way from {} to {}", self.from, self.to)
+        format!("check what blocks the migration from {} to {}", self.from, self.to)
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationReport, ActivityError> {
@@ -191,28 +192,28 @@ impl CheckMigration {
         if applied != self.from.name() {
             found.push(format!("the cluster's network is {applied}, not {}", self.from.name()));
         } else if wished != applied {
-            found.push(format!("spec.networkType is {wished} while {applied} is applied: somebody began to switch it"));
+            found.push(format!("spec.networkType is {wished} while {applied} is applied: someone started to switch it"));
         }
         let migration = &seen.operator.spec.migration;
         if migration.mode == "Live" {
-            found.push("a live migration is asked for; it and this one can't be mixed".to_owned());
+            found.push("a live migration was requested; the two procedures can't be mixed".to_owned());
         }
         if migration.mtu.is_some() || seen.network.status.migration.mtu.is_some() {
-            found.push("a change of the MTU is under way; finish it first".to_owned());
+            found.push("an MTU change is in progress; finish it first".to_owned());
         }
         let minor = seen.version.status.desired.version.parse::<semver::Version>().ok();
         let minor = minor.as_ref().map(Minor::of);
         match minor {
-            Some(minor) if minor >= WITHOUT_SDN => found.push(format!("release {minor} has no OpenShift SDN any more")),
+            Some(minor) if minor >= WITHOUT_SDN => found.push(format!("release {minor} no longer has OpenShift SDN")),
             Some(minor) if self.from == NetworkPlugin::Kuryr && minor >= WITHOUT_KURYR => {
-                found.push(format!("release {minor} has no Kuryr any more"));
+                found.push(format!("release {minor} no longer has Kuryr"));
             }
             Some(_) => {}
-            None => found.push("the cluster does not say which release it runs".to_owned()),
+            None => found.push("the cluster does not report which release it runs".to_owned()),
         }
         let mode = seen.operator.spec.default_network.sdn.as_ref().map_or("", |sdn| sdn.mode.as_str());
         if self.from == NetworkPlugin::OpenShiftSdn && !matches!(mode, "" | "NetworkPolicy") {
-            found.push(format!("OpenShift SDN isolates by {mode}; the migration is for NetworkPolicy only"));
+            found.push(format!("OpenShift SDN runs in mode {mode}; only NetworkPolicy can be migrated"));
         }
         found
     }
@@ -232,7 +233,7 @@ impl CheckMigration {
         if now > 0 && wished + GENEVE_OVERHEAD > hosts {
             let most = hosts - GENEVE_OVERHEAD;
             return vec![format!(
-                "an MTU of {wished} does not fit: the hosts have {hosts} by the present network, which leaves {most}"
+                "an MTU of {wished} is too large: the hosts have {hosts} according to the current network, which leaves {most}"
             )];
         }
         Vec::new()
@@ -250,13 +251,16 @@ impl CheckMigration {
         let is_seen = self.from == NetworkPlugin::Kuryr || matches!(platform, "" | "None" | "BareMetal" | "VSphere" | "Nutanix");
         (self.to == NetworkPlugin::OvnKubernetes && !is_seen).then(|| {
             let port = self.settings(seen).geneve_port.unwrap_or(GENEVE_PORT);
-            format!("the firewalls of {platform} must let UDP {port} pass between all nodes, which can't be seen from here: look at their security groups")
+            format!(
+                "the firewalls of {platform} must allow UDP {port} between all nodes, which can't be checked from here: \
+                     check the security groups"
+            )
         })
     }
 
     fn taken(&self, seen: &Seen) -> Result<Taken, String> {
         let spec = &seen.network.spec;
-        let parse = |text: &str| text.parse().map_err(|_| format!("{text:?} of the cluster's network is no range of addresses"));
+        let parse = |text: &str| text.parse().map_err(|_| format!("{text:?} of the cluster's network is not a valid CIDR"));
         let services = spec.service_network.iter().map(|range| parse(range)).collect::<Result<_, _>>()?;
         let now = spec
             .cluster_network
@@ -276,20 +280,20 @@ fn warnings(seen: &Seen, adopt: bool) -> Vec<String> {
     let mut found = Vec::new();
     if seen.nodes.len() > MANY_NODES {
         found.push(format!(
-            "{} nodes: the vendor asks to be told before clusters of more than {MANY_NODES} are migrated",
+            "{} nodes: the vendor asks to be contacted before a cluster of more than {MANY_NODES} is migrated",
             seen.nodes.len()
         ));
     }
     if !seen.egress_routers.is_empty() {
         found.push(format!(
-            "egress router pods work on OpenShift SDN only: {}; replace them by an EgressRouter afterwards",
+            "egress router pods only work on OpenShift SDN: {}; replace them with an EgressRouter afterwards",
             named(&seen.egress_routers)
         ));
     }
     let migration = &seen.operator.spec.migration.network_type;
     if !migration.is_empty() && !adopt {
         found.push(format!(
-            "a migration to {migration} is asked for already; it is taken back first, and nodes that were prepared reboot"
+            "a migration to {migration} was already requested; it is reverted first, and nodes that were prepared reboot"
         ));
     }
     found
@@ -302,7 +306,7 @@ fn pool_troubles(seen: &Seen, adopt: bool) -> Vec<String> {
         let name = pool.name();
         if pool.spec.paused {
             return Some(format!(
-                "pool {name} is paused: its nodes would never be prepared, and lose the network; unpause it first"
+                "pool {name} is paused: its nodes would not be prepared and would lose their network; unpause it first"
             ));
         }
         if pool.says("Degraded") == Status::True {
@@ -322,7 +326,7 @@ fn node_troubles(seen: &Seen) -> Vec<String> {
         if node.spec.unschedulable {
             return Some(format!("node {name} is cordoned"));
         }
-        node.status.node_info.boot_id.is_empty().then(|| format!("node {name} does not tell its boot id"))
+        node.status.node_info.boot_id.is_empty().then(|| format!("node {name} does not report its boot ID"))
     };
     seen.nodes.iter().filter_map(trouble).collect()
 }

@@ -76,7 +76,7 @@ impl Packets {
         let trouble = |(size, hosts): (&u32, &Vec<String>)| {
             let most = size.saturating_sub(GENEVE_OVERHEAD);
             format!(
-                "an MTU of {wished} does not fit {}: the interface with the default route has {size} there, which leaves {most}; \
+                "an MTU of {wished} is too large for {}: its interface with the default route has {size}, which leaves {most}; \
                  plan again with --mtu {most}",
                 some(hosts)
             )
@@ -90,8 +90,8 @@ impl Packets {
         let named = least.saturating_sub(GENEVE_OVERHEAD);
         (least != most).then(|| {
             format!(
-                "the hosts differ in their MTU: {} has {least}, others up to {most}; the operator takes that of the host that it looks \
-                 at, so name the smallest: --mtu {named}",
+                "the hosts have different MTUs: {} has {least}, others up to {most}; the operator uses the MTU of just one of \
+                 them, so set the smallest: --mtu {named}",
                 some(hosts)
             )
         })
@@ -157,9 +157,12 @@ mod tests {
         let packets = Packets::of(&[host("a", 1500), host("b", 9001), host("c", 9001)]);
         assert_eq!(packets.troubles(1400), Vec::<String>::new());
         let [small] = packets.troubles(1401).try_into().unwrap();
-        assert!(small.starts_with("an MTU of 1401 does not fit a: ") && small.ends_with("plan again with --mtu 1400"), "{small}");
+        assert!(
+            small.starts_with("an MTU of 1401 is too large for a: ") && small.ends_with("plan again with --mtu 1400"),
+            "{small}"
+        );
         assert_eq!(packets.troubles(8950).len(), 2);
-        assert!(packets.unequal().unwrap().starts_with("the hosts differ in their MTU: a has 1500, others up to 9001"));
+        assert!(packets.unequal().unwrap().starts_with("the hosts have different MTUs: a has 1500, others up to 9001"));
         assert_eq!(Packets::of(&[host("a", 1500), host("b", 1500)]).unequal(), None);
         let mute = [state("a", &json!([{"name": "eth0"}]), &json!([])), state("b", &Value::Null, &Value::Null)];
         assert!(!Packets::of(&mute).is_known());

@@ -60,7 +60,7 @@ impl Activity for PrepareMigration {
     type Output = MigrationWished;
 
     fn summary(&self) -> String {
-        format!("have all nodes prepared for {}: each drains and reboots", self.to)
+        format!("prepare all nodes for {}: each drains and reboots", self.to)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -80,7 +80,10 @@ impl Activity for PrepareMigration {
         }
         let other = found["spec"]["migration"]["networkType"].as_str().filter(|other| *other != self.to.name());
         if let Some(other) = other {
-            let message = format!("a migration to {other} is asked for already; find out by whom, end it, then plan again");
+            let message = format!(
+                "a migration to {other} was already requested; find out who requested it, end it, then plan \
+                                   again"
+            );
             return Err(ActivityError::permanent("other-migration", message));
         }
         let set: NetworkOperator = cx.world().patch(None, CLUSTER, &Patch::Merge(patch)).await?;
@@ -141,7 +144,7 @@ impl Activity for EndMigration {
     type Output = MigrationEnded;
 
     fn summary(&self) -> String {
-        "take the migration out of the network operator's configuration".to_owned()
+        "remove the migration from the network operator's configuration".to_owned()
     }
 
     fn requests(&self) -> Vec<String> {
@@ -156,8 +159,8 @@ impl Activity for EndMigration {
         let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
         if network.status.network_type != self.applied.name() {
             let message = format!(
-                "the applied network is {}, not {}: ending the migration now would take every node back; look at \
-                 `oc get network.config cluster -o yaml`",
+                "the applied network is {}, not {}: ending the migration now would roll back every node; check `oc get \
+                 network.config cluster -o yaml`",
                 network.status.network_type,
                 self.applied.name()
             );
@@ -190,8 +193,8 @@ pub(super) fn egress_ips_lost(applied: NetworkPlugin, version: &ClusterVersion) 
     (applied == NetworkPlugin::OpenShiftSdn && !converts_late).then(|| {
         let at = &version.status.desired.version;
         format!(
-            "a migration to OVNKubernetes was asked for before, and taking it back on {at} would delete every egress IP; go on with it \
-             instead: `windlass adopt-procedure sdn-to-ovn`"
+            "a migration to OVNKubernetes was already requested, and reverting it on {at} would delete every egress IP; \
+             continue it instead: `windlass adopt-procedure sdn-to-ovn`"
         )
     })
 }
@@ -223,7 +226,7 @@ impl Activity for AwaitNetworkOperator {
         match self.migration {
             Some(to) if to != self.applied => format!("wait until the network operator accepts a migration to {to}"),
             Some(_) => format!("wait until the network operator applies {}", self.applied),
-            None => "wait until the network operator has no migration any more".to_owned(),
+            None => "wait until the network operator has dropped the migration".to_owned(),
         }
     }
 

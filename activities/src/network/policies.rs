@@ -57,14 +57,14 @@ fn taken_interfaces(states: &[NodeNetworkState]) -> BTreeSet<&str> {
 fn reason(interface: &HostInterface, taken: &BTreeSet<&str>) -> Option<String> {
     let name = interface.name.as_str();
     if taken.contains(name) || name == "br-ex" {
-        return Some(format!("it configures {name}, which the hosts' default route leads over"));
+        return Some(format!("it configures {name}, which has the hosts' default route"));
     }
     if name.contains("{{") {
-        return Some(format!("it configures {name}, which only the hosts know"));
+        return Some(format!("it configures {name}, which can only be checked on the hosts"));
     }
     let may_be = matches!(interface.kind.as_str(), "" | "ethernet" | "bond" | "vlan");
     (taken.is_empty() && may_be)
-        .then(|| format!("it configures {name}, and no host tells which interface its default route leads over"))
+        .then(|| format!("it configures {name}, and no host reports which interface has its default route"))
 }
 
 /// Copies policies before they are deleted.
@@ -118,7 +118,7 @@ impl Activity for BackUpHostPolicies {
     type Output = PoliciesCopy;
 
     fn summary(&self) -> String {
-        format!("back up the {} policies of the hosts' network that are in the way", self.policies.len())
+        format!("back up the {} host network policies that block the migration", self.policies.len())
     }
 
     fn assumed(&self) -> Option<PoliciesCopy> {
@@ -135,7 +135,7 @@ impl Activity for BackUpHostPolicies {
         let kept = cx.world().keep_copy(&self.folder, "host-policies", &text).await?;
         let names: Vec<&str> = self.policies.iter().map(|policy| policy.name.as_str()).collect();
         let evidence = format!(
-            "policies {} are in {} (sha256 {}); they are not put back; `oc create -f {}` makes them again",
+            "policies {} are saved in {} (sha256 {}); they are not restored automatically; `oc create -f {}` restores them",
             names.join(", "),
             kept.path,
             kept.sha256,
@@ -171,7 +171,7 @@ impl Activity for DeleteHostPolicy {
     type Output = HostPolicyDeleted;
 
     fn summary(&self) -> String {
-        format!("delete policy {} of the hosts' network, which stays as it is", self.policy.name)
+        format!("delete host network policy {}; the hosts' network stays as it is", self.policy.name)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -221,16 +221,16 @@ mod tests {
             assert_eq!(found.first().is_some_and(|found| expect.is_some_and(|part| found.why.contains(part))), expect.is_some());
             assert_eq!(found.len(), usize::from(expect.is_some()), "{interfaces}");
         };
-        check(json!([{"name": "bond0.7", "type": "vlan"}]), true, Some("the hosts' default route leads over"));
+        check(json!([{"name": "bond0.7", "type": "vlan"}]), true, Some("which has the hosts' default route"));
         check(json!([{"name": "eno9"}, {"name": "eno2", "type": "ethernet"}]), true, Some("eno2"));
         check(json!([{"name": "br-ex", "type": "ovs-bridge"}]), true, Some("br-ex"));
         check(json!([{"name": "br1", "type": "linux-bridge"}, {"name": "eno3", "type": "ethernet"}]), true, None);
         check(
             json!([{"name": "{{ capture.primary.interfaces.0.name }}", "type": "ethernet"}]),
             true,
-            Some("only the hosts know"),
+            Some("can only be checked on the hosts"),
         );
-        check(json!([{"name": "eno9", "type": "ethernet"}]), false, Some("no host tells"));
+        check(json!([{"name": "eno9", "type": "ethernet"}]), false, Some("no host reports"));
         check(json!([{"name": "br1", "type": "linux-bridge"}]), false, None);
     }
 

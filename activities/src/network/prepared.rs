@@ -60,8 +60,8 @@ impl Activity for CheckPrepared {
         let operator: NetworkOperator = cx.world().must_get(None, CLUSTER).await?;
         if operator.spec.migration.network_type != self.to.name() {
             let message = format!(
-                "somebody took the migration to {} back: spec.migration of networks.operator.openshift.io/cluster does not name it, and \
-                 the nodes go back with it; find out who and why, before it is asked for again",
+                "the migration to {} was withdrawn: spec.migration of networks.operator.openshift.io/cluster no longer has it, \
+                 and the nodes are being rolled back; find out who did that and why before you request it again",
                 self.to
             );
             return Err(ActivityError::permanent("taken-back", message));
@@ -69,7 +69,7 @@ impl Activity for CheckPrepared {
         let more = troubles.len().saturating_sub(NAMED);
         let more = if more > 0 { format!("; and {more} more") } else { String::new() };
         let named = troubles.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join("; ");
-        let advice = "see `oc describe node` and the log of its machine-config-daemon, mend that, then retry";
+        let advice = "see `oc describe node` and the log of its machine-config-daemon, fix the cause, then retry";
         Err(ActivityError::transient(
             "not-prepared",
             format!("not every node is prepared for {}: {named}{more}; {advice}", self.to),
@@ -101,12 +101,12 @@ pub(super) fn trouble(node: &Node, to: NetworkPlugin, configs: &Configs) -> Opti
         return Some(format!("{name} has no machine configuration"));
     }
     if current != desired || state != "Done" {
-        return Some(format!("{name} is {state}, on its way from {current} to {desired}"));
+        return Some(format!("{name} is {state}, moving from {current} to {desired}"));
     }
     match configs.get(current) {
         Some(Some(config)) if prepares(config, to) => None,
         Some(Some(_)) => Some(format!("{name} runs {current}, which has no `{}`", to.exec_start())),
-        Some(None) | None => Some(format!("{name} runs {current}, which does not exist any more")),
+        Some(None) | None => Some(format!("{name} runs {current}, which no longer exists")),
     }
 }
 
@@ -144,12 +144,12 @@ mod tests {
             assert_eq!(found.as_deref(), expect);
         };
         check("new", "new", "Done", None);
-        check("old", "new", "Working", Some("a is Working, on its way from old to new"));
-        check("new", "new", "Degraded", Some("a is Degraded, on its way from new to new"));
+        check("old", "new", "Working", Some("a is Working, moving from old to new"));
+        check("new", "new", "Degraded", Some("a is Degraded, moving from new to new"));
         let lacks = "which has no `ExecStart=/usr/local/bin/configure-ovs.sh OVNKubernetes`";
         check("old", "old", "Done", Some(&format!("a runs old, {lacks}")));
         check("odd", "odd", "Done", Some(&format!("a runs odd, {lacks}")));
-        check("gone", "gone", "Done", Some("a runs gone, which does not exist any more"));
+        check("gone", "gone", "Done", Some("a runs gone, which no longer exists"));
         check("", "", "", Some("a has no machine configuration"));
     }
 }

@@ -40,7 +40,7 @@ impl Activity for ClearPluginSettings {
     type Output = SettingsCleared;
 
     fn summary(&self) -> String {
-        format!("take the settings of {} out of the network operator's configuration", self.plugin)
+        format!("remove the settings of {} from the network operator's configuration", self.plugin)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -55,7 +55,7 @@ impl Activity for ClearPluginSettings {
         let operator: NetworkOperator = cx.world().must_get(None, CLUSTER).await?;
         let network = &operator.spec.default_network;
         if network.kind == self.plugin.name() {
-            let message = format!("{} is the network that is managed; its settings stay; plan again", self.plugin);
+            let message = format!("{} is the active network, so its settings were kept; plan again", self.plugin);
             return Err(ActivityError::permanent("in-use", message));
         }
         let there = match self.plugin {
@@ -98,7 +98,7 @@ impl Activity for DeleteNamespace {
     type Output = NamespaceDeleted;
 
     fn summary(&self) -> String {
-        format!("delete namespace {} and all that is in it", self.name)
+        format!("delete namespace {} and everything in it", self.name)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -164,7 +164,7 @@ impl Activity for AwaitNamespaceGone {
         loop {
             let found: Option<Namespace> = cx.world().get(None, &self.name).await?;
             let Some(found) = found.filter(|found| found.uid_text() == self.uid) else {
-                return Ok(NamespaceGone { evidence: format!("namespace {} is not there", self.name) });
+                return Ok(NamespaceGone { evidence: format!("namespace {} does not exist", self.name) });
             };
             cx.progress(format!("namespace {} is being deleted{}", self.name, what_holds(&found)));
             cx.sleep(PAUSE).await;

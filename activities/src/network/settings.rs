@@ -61,7 +61,7 @@ pub struct ClusterRange {
 
 impl fmt::Display for ClusterRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} with /{} a node", self.cidr, self.host_prefix)
+        write!(f, "{} with /{} per node", self.cidr, self.host_prefix)
     }
 }
 
@@ -132,7 +132,7 @@ impl OvnSettings {
     fn port_troubles(&self, taken: &Taken) -> Vec<String> {
         let port = self.geneve_port.unwrap_or(GENEVE_PORT);
         let vxlan = taken.vxlan_port.unwrap_or(VXLAN_PORT);
-        let same = format!("the Geneve port {port} is the VXLAN port of the present network; choose another with --geneve-port");
+        let same = format!("the Geneve port {port} is the VXLAN port of the current network; choose another with --geneve-port");
         (port == vxlan).then_some(same).into_iter().collect()
     }
 
@@ -160,12 +160,12 @@ impl ClusterRange {
         let (own, share) = (self.cidr.prefix_len(), self.host_prefix);
         let longest = self.cidr.max_prefix_len();
         if share < own || share > longest {
-            return vec![format!("a share of /{share} does not fit into the cluster network {}", self.cidr)];
+            return vec![format!("a host prefix of /{share} does not fit into the cluster network {}", self.cidr)];
         }
         let shares = 1_u128.checked_shl(u32::from(share - own)).unwrap_or(u128::MAX);
         if shares < u128::from(nodes) {
             return vec![format!(
-                "the cluster network {} has {shares} shares of /{share}, and the cluster {nodes} nodes",
+                "the cluster network {} has room for {shares} nodes with /{share} each, but the cluster has {nodes}",
                 self.cidr
             )];
         }
@@ -252,8 +252,12 @@ mod tests {
         check(json!({"v4_internal_subnet": "100.68.0.0/29"}), &|_| {}, &["has too few addresses for 9 nodes"]);
         check(json!({"v4_internal_subnet": "10.129.0.0/16"}), &|_| {}, &["overlaps the cluster network 10.128.0.0/14"]);
         let pods = |cidr: &str, host_prefix| vec![ClusterRange { cidr: cidr.parse().unwrap(), host_prefix }];
-        check(json!({}), &|taken| taken.pods = pods("10.132.0.0/22", 24), &["has 4 shares of /24, and the cluster 9 nodes"]);
-        check(json!({}), &|taken| taken.pods = pods("10.132.0.0/22", 20), &["a share of /20 does not fit"]);
+        check(
+            json!({}),
+            &|taken| taken.pods = pods("10.132.0.0/22", 24),
+            &["has room for 4 nodes with /24 each, but the cluster has 9"],
+        );
+        check(json!({}), &|taken| taken.pods = pods("10.132.0.0/22", 20), &["a host prefix of /20 does not fit"]);
         check(
             json!({}),
             &|taken| taken.pods = pods("172.30.128.0/17", 23),

@@ -58,7 +58,7 @@ impl Activity for AwaitPods {
     type Output = PodsSeen;
 
     fn summary(&self) -> String {
-        format!("wait for pods to come up on every node, {} minutes at most", self.minutes)
+        format!("wait up to {} minutes for pods to come up on every node", self.minutes)
     }
 
     fn assumed(&self) -> Option<PodsSeen> {

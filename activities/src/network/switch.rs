@@ -52,7 +52,7 @@ impl Activity for SwitchPlugin {
     type Output = PluginSwitched;
 
     fn summary(&self) -> String {
-        format!("switch the network from {} to {}: pods lose it until their nodes have rebooted", self.from, self.to)
+        format!("switch the network from {} to {}: pods have no network until their nodes have rebooted", self.from, self.to)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -71,8 +71,8 @@ impl Activity for SwitchPlugin {
         }
         if wished != self.from.name() || network.status.migration.network_type != self.to.name() {
             let message = format!(
-                "spec.networkType is {wished} and the accepted migration leads to {:?}, not from {} to {}; somebody changed that; \
-                 look at `oc get network.config cluster -o yaml`, then plan again",
+                "spec.networkType is {wished} and the accepted migration leads to {:?}, not from {} to {}; someone changed \
+                 that; check `oc get network.config cluster -o yaml`, then plan again",
                 network.status.migration.network_type,
                 self.from.name(),
                 self.to.name()
@@ -126,7 +126,7 @@ impl Activity for AwaitMultus {
     type Output = MultusSeen;
 
     fn summary(&self) -> String {
-        format!("wait for multus to be rolled out, {} minutes at most", self.minutes)
+        format!("wait up to {} minutes for multus to roll out", self.minutes)
     }
 
     fn assumed(&self) -> Option<MultusSeen> {
@@ -143,10 +143,10 @@ impl Activity for AwaitMultus {
                 }
                 Ok(Some(set)) => in_words(&set),
                 Ok(None) => "there is no multus".to_owned(),
-                Err(error) => format!("the cluster can't be asked: {error}"),
+                Err(error) => format!("the cluster can't be reached: {error}"),
             };
             if cx.now().since(begun) >= limit {
-                return Ok(MultusSeen { complete: false, evidence: format!("{evidence}; not waited for any longer") });
+                return Ok(MultusSeen { complete: false, evidence: format!("{evidence}; stopped waiting") });
             }
             cx.progress(evidence);
             cx.sleep(PAUSE).await;
@@ -164,7 +164,7 @@ fn is_rolled_out(set: &DaemonSet) -> bool {
 fn in_words(set: &DaemonSet) -> String {
     let status = &set.status;
     format!(
-        "{} of {} multus pods are new, {} available",
+        "{} of {} multus pods are updated, {} available",
         status.updated_number_scheduled, status.desired_number_scheduled, status.number_available
     )
 }

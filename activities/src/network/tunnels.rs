@@ -53,7 +53,7 @@ impl Activity for CheckTunnels {
     type Output = TunnelsSeen;
 
     fn summary(&self) -> String {
-        format!("check that cloud {} lets UDP {} through between all nodes", self.cloud, self.port())
+        format!("check that cloud {} allows UDP {} between all nodes", self.cloud, self.port())
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<TunnelsSeen, ActivityError> {
@@ -106,8 +106,9 @@ impl CheckTunnels {
         let more = if deaf.len() > NAMED { ", …" } else { "" };
         let group = first.groups.iter().flatten().next().map_or("GROUP", String::as_str);
         vec![format!(
-            "cloud {} lets no UDP {port} through to {}{more} from every other node, such as from {}: OVN-Kubernetes needs it; \
-             `openstack security group rule create --protocol udp --dst-port {port} --remote-ip RANGE {group}`, with the range of the nodes",
+            "cloud {} blocks UDP {port} to {}{more} from some nodes, such as from {}: OVN-Kubernetes needs it; run `openstack \
+             security group rule create --protocol udp --dst-port {port} --remote-ip RANGE {group}` with the nodes' CIDR as \
+             RANGE",
             self.cloud,
             names.join(", "),
             from.name
@@ -154,7 +155,7 @@ mod tests {
             let rules = |rule: serde_json::Value| serde_json::from_value::<Vec<GroupRule>>(json!([rule])).unwrap();
             let groups = BTreeMap::from([("masters".to_owned(), rules(masters)), ("workers".to_owned(), rules(workers))]);
             let found = CheckTunnels { cloud: "prod".to_owned(), port: None }.judge(&places, &groups);
-            assert_eq!(found.first().map(|line| line.split(" from every").next().unwrap_or_default()), expect);
+            assert_eq!(found.first().map(|line| line.split(" from some").next().unwrap_or_default()), expect);
         };
         let udp = |more: serde_json::Value| {
             let mut rule = json!({"direction": "ingress", "ethertype": "IPv4", "protocol": "udp", "port_range_min": 6081, "port_range_max": 6081});
@@ -164,7 +165,7 @@ mod tests {
         let nodes = json!({"remote_ip_prefix": "10.0.0.0/16"});
         check(udp(nodes.clone()), udp(json!({})), None);
         check(udp(nodes.clone()), json!({"direction": "ingress"}), None);
-        let nothing = |names: &str| format!("cloud prod lets no UDP 6081 through to {names}");
+        let nothing = |names: &str| format!("cloud prod blocks UDP 6081 to {names}");
         check(udp(nodes.clone()), udp(json!({"protocol": "tcp"})), Some(&nothing("b")));
         check(
             udp(json!({"port_range_max": 6080, "port_range_min": 6080})),

@@ -60,7 +60,13 @@ impl Cluster {
             (Some(access), Source::Given) => (access.clone(), Some(self.link.client().borrow().clone())),
             (Some(access), Source::Kubeconfig(_)) => (access.clone(), None),
             (None, Source::Kubeconfig(_)) => (find(name).await?, None),
-            (None, Source::Given) => return Err(ActivityError::permanent("no-cloud", "there is no cloud under this cluster")),
+            (None, Source::Given) => {
+                return Err(ActivityError::permanent(
+                    "no-cloud",
+                    "no OpenStack cloud is configured for this \
+                                                                                      cluster",
+                ));
+            }
         };
         let account = Arc::new(Account { access, memory, session: Mutex::default(), clients: Mutex::default() });
         open.insert(name.to_owned(), account.clone());
@@ -227,7 +233,7 @@ fn not_sent(failure: Failure) -> Failure {
     match failure {
         Failure::NoCredentials(_) | Failure::NotSent(_) => failure,
         Failure::Answered { status, .. } => {
-            Failure::NotSent(format!("the login was answered {}: {}", status.code, status.message))
+            Failure::NotSent(format!("the login failed with {}: {}", status.code, status.message))
         }
         Failure::Lost(why) | Failure::Unreadable(why) | Failure::Fenced(why) => Failure::NotSent(format!("the login: {why}")),
         Failure::TimedOut(limit) => Failure::NotSent(format!("the login: no answer within {} s", limit.as_secs())),
@@ -237,7 +243,7 @@ fn not_sent(failure: Failure) -> Failure {
 /// An id that may stand in a path. An empty one would name the whole collection.
 fn checked<R: Resource>(id: &str) -> Result<&str, ActivityError> {
     let is_id = !id.is_empty() && id.len() <= 64 && id.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-    let bad = || ActivityError::permanent("no-id", format!("{id:?} is no id of {}; nothing was asked for", R::PATH));
+    let bad = || ActivityError::permanent("no-id", format!("{id:?} is not a valid ID for {}; nothing was requested", R::PATH));
     if is_id { Ok(id) } else { Err(bad()) }
 }
 
@@ -248,7 +254,7 @@ fn call_on<R: Resource>(verb: &'static str, id: Option<&str>) -> Call {
 
 fn read<T: serde::de::DeserializeOwned>(value: Value) -> Result<T, ActivityError> {
     serde_json::from_value(value)
-        .map_err(|error| ActivityError::permanent("unreadable", format!("the cloud's answer is not what it should be: {error}")))
+        .map_err(|error| ActivityError::permanent("unreadable", format!("unexpected answer from the cloud: {error}")))
 }
 
 fn page_query(query: &[(&str, &str)], marker: Option<&str>) -> String {

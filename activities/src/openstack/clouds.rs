@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use windlass_engine::ActivityError;
 
+use crate::parse::decode;
+
 /// The variable that names the file, as OpenStack's own tools have it.
 const VARIABLE: &str = "OS_CLIENT_CONFIG_FILE";
 
@@ -163,36 +165,45 @@ pub(super) async fn find(name: &str) -> Result<CloudAccess, ActivityError> {
         }
     }
     let looked: Vec<String> = places.iter().map(|path| path.display().to_string()).collect();
-    let message = format!("there is no {}; name one with {VARIABLE}=FILE, then retry", looked.join(", "));
+    let message = format!("there is no {}; set {VARIABLE}=FILE, then retry", looked.join(", "));
     Err(ActivityError::permanent("no-clouds", message))
 }
 
 /// Passwords may stand in `secure.yaml` beside it.
 async fn read(path: &Path, name: &str) -> Result<CloudAccess, ActivityError> {
-    let text = tokio::fs::read_to_string(path).await.map_err(|error| unusable(path, &error.to_string()))?;
+    let text = |path: &Path, bytes: Vec<u8>| decode(&bytes).map_err(|error| unusable(path, &error.to_string()));
+    let clouds = tokio::fs::read(path).await.map_err(|error| unusable(path, &error.to_string()))?;
     let secure = path.with_file_name("secure.yaml");
-    let secrets = match tokio::fs::read_to_string(&secure).await {
-        Ok(text) => Some(text),
+    let secrets = match tokio::fs::read(&secure).await {
+        Ok(bytes) => Some(text(&secure, bytes)?),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
         Err(error) => return Err(unusable(&secure, &error.to_string())),
     };
     let base = path.parent().unwrap_or(Path::new("."));
-    parse(&text, secrets.as_deref(), name, base).map_err(|why| unusable(path, &why))
+    parse(&text(path, clouds)?, secrets.as_deref(), name, base).map_err(|why| unusable(path, &why))
 }
 
 fn unusable(path: &Path, why: &str) -> ActivityError {
-    ActivityError::permanent("bad-clouds", format!("{} can't be used: {why}; mend it, then retry", path.display()))
+    let advice = if why.ends_with("then retry") { "" } else { "; fix it, then retry" };
+    ActivityError::permanent("bad-clouds", format!("{} can't be used: {why}{advice}", path.display()))
 }
 
-/// The error never repeats what it could not read: that may be a password.
+/// The error says where the mistake is, and never repeats what could not be read: that may be a password.
+fn clouds_in(text: &str) -> Result<File, String> {
+    serde_saphyr::from_str(text).map_err(|error| {
+        let line = error.location().map_or(1, |at| at.line());
+        format!("line {line} is not valid in a clouds.yaml")
+    })
+}
+
 fn parse(text: &str, secrets: Option<&str>, name: &str, base: &Path) -> Result<CloudAccess, String> {
-    let file: File = serde_saphyr::from_str(text).map_err(|_| "it is no list of clouds in YAML".to_owned())?;
+    let file = clouds_in(text)?;
     let there: Vec<&str> = file.clouds.keys().map(String::as_str).collect();
     let there = if there.is_empty() { "none".to_owned() } else { there.join(", ") };
     let mut clouds = file.clouds;
-    let mut entry = clouds.remove(name).ok_or_else(|| format!("it has no cloud {name:?}, only: {there}; name one of these"))?;
+    let mut entry = clouds.remove(name).ok_or_else(|| format!("it has no cloud {name:?}, only: {there}; choose one of these"))?;
     if let Some(secrets) = secrets {
-        let file: File = serde_saphyr::from_str(secrets).map_err(|_| "secure.yaml is no list of clouds in YAML".to_owned())?;
+        let file = clouds_in(secrets).map_err(|why| format!("secure.yaml: {why}"))?;
         if let Some(more) = { file.clouds }.remove(name) {
             entry.auth.password = entry.auth.password.or(more.auth.password);
             let secret = entry.auth.application_credential_secret.or(more.auth.application_credential_secret);
@@ -201,7 +212,8 @@ fn parse(text: &str, secrets: Option<&str>, name: &str, base: &Path) -> Result<C
     }
     if entry.verify == Some(false) {
         return Err(format!(
-            "cloud {name} has `verify: false`, and a password would go to anybody; name its certificates with cacert"
+            "cloud {name} has `verify: false`, which could send the password to the wrong server; set cacert to its CA \
+             certificate instead"
         ));
     }
     let auth_url = entry.auth.auth_url.clone().filter(|url| !url.is_empty()).ok_or(format!("cloud {name} has no auth_url"))?;
@@ -255,7 +267,7 @@ impl Entry {
                     project: project.ok_or(format!("cloud {name} has no project_name"))?,
                 })
             }
-            other => Err(format!("cloud {name} has auth_type {other}; password and v3applicationcredential are known")),
+            other => Err(format!("cloud {name} has auth_type {other}; only password and v3applicationcredential are supported")),
         }
     }
 }
@@ -295,18 +307,19 @@ mod tests {
         let user = Named::Name { name: "ops".to_owned(), domain: Domain::Name("Default".to_owned()) };
         let project = Named::Name { name: "clusters".to_owned(), domain: Domain::Id("default".to_owned()) };
         check(password, None, Ok(access(Login::Password { user, password: Secret::new("hunter2"), project })));
-        check(&password.replace("prod", "test"), None, Err("it has no cloud \"prod\", only: test; name one of these"));
+        check(&password.replace("prod", "test"), None, Err("it has no cloud \"prod\", only: test; choose one of these"));
         check(
             &password.replace("    auth:", "    verify: false\n    auth:"),
             None,
-            Err("cloud prod has `verify: false`, and a password would go to anybody; name its certificates with cacert"),
+            Err("cloud prod has `verify: false`, which could send the password to the wrong server; set cacert to its CA \
+                 certificate instead"),
         );
         check(&password.replace("https", "ftp"), None, Err("the auth_url of cloud prod does not begin with https://"));
         check(&password.replace("username", "user"), None, Err("cloud prod has no username"));
         check(
             &password.replace("    auth:", "    auth_type: v3token\n    auth:"),
             None,
-            Err("cloud prod has auth_type v3token; password and v3applicationcredential are known"),
+            Err("cloud prod has auth_type v3token; only password and v3applicationcredential are supported"),
         );
     }
 
@@ -316,5 +329,6 @@ mod tests {
         assert!(!format!("{:?}", access(login)).contains("s3cret"));
         let error = parse("clouds: [hunter2", None, "prod", Path::new("/")).unwrap_err();
         assert!(!error.contains("hunter2"), "{error}");
+        check("clouds:\n  prod:\n    auth: hunter2\n", None, Err("line 3 is not valid in a clouds.yaml"));
     }
 }

@@ -55,7 +55,7 @@ struct Endpoint {
 
 /// Keystone's server, and the request for a token.
 pub(super) fn request(access: &CloudAccess) -> Result<(String, Request<Vec<u8>>), Failure> {
-    let bad = || Failure::NoCredentials("the auth_url is no address of the form https://HOST/PATH without a password".to_owned());
+    let bad = || Failure::NoCredentials("the auth_url must have the form https://HOST/PATH, without a password".to_owned());
     let (server, path) = split(&access.auth_url).ok_or_else(bad)?;
     let path = if path.ends_with("/v3") { path } else { format!("{path}/v3") };
     let request = Request::post(format!("{path}/auth/tokens"))
@@ -87,12 +87,12 @@ fn asked(login: &Login) -> Value {
 /// What Keystone answered. A body with a token in it is never repeated.
 pub(super) fn session(access: &CloudAccess, answer: &Answer) -> Result<Session, Failure> {
     if answer.status == StatusCode::UNAUTHORIZED {
-        return Err(Failure::NoCredentials(format!("{} does not accept the login of clouds.yaml", access.auth_url)));
+        return Err(Failure::NoCredentials(format!("{} rejects the login in clouds.yaml", access.auth_url)));
     }
     if !answer.status.is_success() {
         return Err(answer.refusal());
     }
-    let unreadable = |why: &str| Failure::Unreadable(format!("{} gave {why}", access.auth_url));
+    let unreadable = |why: &str| Failure::Unreadable(format!("{} returned {why}", access.auth_url));
     let mut token = answer.headers.get(NEW_TOKEN).cloned().ok_or_else(|| unreadable("no token"))?;
     token.set_sensitive(true);
     let body: Body = serde_json::from_slice(&answer.body).map_err(|_| unreadable("a token without a catalogue"))?;

@@ -62,7 +62,7 @@ fn said(body: &[u8]) -> Option<String> {
 /// kube's hidden retries.
 pub(super) async fn client(server: &str, ca_file: Option<PathBuf>) -> Result<Client, Failure> {
     let not_sent = |why: String| Failure::NotSent(why);
-    let base: Uri = server.parse().map_err(|error| not_sent(format!("{server:?} is no address: {error}")))?;
+    let base: Uri = server.parse().map_err(|error| not_sent(format!("{server:?} is not a valid address: {error}")))?;
     let mut config = Config::new(base);
     config.default_retry = false;
     config.connect_timeout = Some(CONNECT_LIMIT);

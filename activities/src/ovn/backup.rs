@@ -78,7 +78,7 @@ impl Activity for BackUpDatabase {
         if failures.is_empty() {
             failures.push("no member that follows a leader answers".to_owned());
         }
-        let message = format!("the {} database can't be copied: {}; mend that, then retry", self.database, failures.join("; "));
+        let message = format!("the {} database can't be copied: {}; fix that, then retry", self.database, failures.join("; "));
         Err(ActivityError::transient("not-backed-up", message))
     }
 }
@@ -152,9 +152,9 @@ impl BackUpDatabase {
         let (schema, socket, port, path) =
             (self.database.schema(), self.database.socket(), self.database.raft_port(), path.display());
         format!(
-            "copied from pod {} ({}); to put it back into the running database: kubectl exec -i -n {NAMESPACE} POD-OF-THE-LEADER -c \
-             {CONTAINER} -- ovsdb-client restore unix:{socket} {schema} < {path}; to found a new database of it: ovsdb-tool \
-             create-cluster NEW-FILE {path} tcp:[ADDRESS]:{port}",
+            "copied from pod {} ({}); to restore it into the running database: kubectl exec -i -n {NAMESPACE} POD-OF-THE-LEADER \
+             -c {CONTAINER} -- ovsdb-client restore unix:{socket} {schema} < {path}; to create a new database from it: \
+             ovsdb-tool create-cluster NEW-FILE {path} tcp:[ADDRESS]:{port}",
             source.pod, source.role
         )
     }

@@ -45,8 +45,7 @@ pub(super) async fn permitted(cx: &ActivityContext<Cluster>, act: Act) -> Result
 }
 
 fn allowed(central: &Central, database: Database, act: Act) -> Result<(), ActivityError> {
-    let unseen =
-        || ActivityError::transient("quorum-guard", format!("the {database} database was not seen; look at ovn-central"));
+    let unseen = || ActivityError::transient("quorum-guard", format!("the {database} database was not found; check ovn-central"));
     allow(central.raft(database).ok_or_else(unseen)?, act)?;
     Ok(())
 }
@@ -54,7 +53,7 @@ fn allowed(central: &Central, database: Database, act: Act) -> Result<(), Activi
 /// `NODE_IPS` as the template has it.
 fn told(deployment: &Deployment) -> Result<Told, ActivityError> {
     Told::read(&deployment.spec.template.spec, CONTAINER, NODE_IPS).map_err(|why| {
-        let message = format!("the members of ovn-central can't be read from its Deployment: {why}; look at it, then plan again");
+        let message = format!("the members of ovn-central can't be read from its Deployment: {why}; check it, then plan again");
         ActivityError::permanent("addresses-unreadable", message)
     })
 }
@@ -62,7 +61,7 @@ fn told(deployment: &Deployment) -> Result<Told, ActivityError> {
 fn changed(found: &[IpAddr], was: &[IpAddr], wished: &[IpAddr]) -> String {
     let [found, was, wished] = [found, was, wished].map(super::list);
     format!(
-        "NODE_IPS of ovn-central is {found}; it was {was} when this was planned, and shall be {wished}: somebody else changed it; \
-         find out who, then plan again"
+        "NODE_IPS of ovn-central is {found}; it was {was} when this was planned and should become {wished}: someone else \
+         changed it; find out who, then plan again"
     )
 }

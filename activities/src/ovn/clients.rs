@@ -61,7 +61,7 @@ impl Activity for ListClients {
     type Output = Vec<Client>;
 
     fn summary(&self) -> String {
-        "list the workloads that are told where the databases are".to_owned()
+        "list the workloads that have the addresses of the databases".to_owned()
     }
 
     fn assumed(&self) -> Option<Vec<Client>> {
@@ -97,7 +97,7 @@ fn clients(kind: Workload, name: &str, template: &PodTemplate, on_delete: bool) 
 }
 
 fn unreadable(name: &str, why: &str) -> ActivityError {
-    let message = format!("where {name} is told that the databases are can't be read: {why}; look at it, then plan again");
+    let message = format!("the database addresses of {name} can't be read: {why}; check it, then plan again");
     ActivityError::permanent("addresses-unreadable", message)
 }
 
@@ -124,7 +124,7 @@ impl Activity for SetDatabaseAddresses {
     type Output = AddressesSet;
 
     fn summary(&self) -> String {
-        format!("tell {} that the databases are at {}", self.client.name, super::list(&self.addresses))
+        format!("set the database addresses of {} to {}", self.client.name, super::list(&self.addresses))
     }
 
     fn requests(&self) -> Vec<String> {
@@ -157,8 +157,8 @@ impl Activity for SetDatabaseAddresses {
 fn changed(client: &Client, found: &[IpAddr], wished: &[IpAddr]) -> ActivityError {
     let [found, was, wished] = [found, &client.addresses, wished].map(super::list);
     let message = format!(
-        "{} is told that the databases are at {found}; it was {was} when this was planned, and shall be {wished}: somebody else \
-         changed it; find out who, then plan again",
+        "{} has the database addresses {found}; they were {was} when this was planned and should become {wished}: someone else \
+         changed them; find out who, then plan again",
         client.name
     );
     ActivityError::permanent("changed-by-other", message)

@@ -166,10 +166,10 @@ impl fmt::Display for Standing {
         match self {
             Self::Leader => f.write_str("leads"),
             Self::Follower => f.write_str("follows"),
-            Self::Candidate => f.write_str("seeks a leader"),
-            Self::Joining => f.write_str("asks to be taken in"),
-            Self::Leaving => f.write_str("asks to be taken out"),
-            Self::Left => f.write_str("was taken out"),
+            Self::Candidate => f.write_str("is looking for a leader"),
+            Self::Joining => f.write_str("is asking to join"),
+            Self::Leaving => f.write_str("is asking to leave"),
+            Self::Left => f.write_str("was removed"),
             Self::Down { says } => f.write_str(says),
             Self::Silent { why } => write!(f, "{SILENT}: {why}"),
         }

@@ -61,7 +61,7 @@ pub struct Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { act, database, why, seen } = self;
-        write!(f, "the quorum guard does not let us {act} ({database} database): {}; seen: {seen}", why.join("; "))
+        write!(f, "it is not safe to {act} ({database} database): {}; seen: {seen}", why.join("; "))
     }
 }
 
@@ -77,7 +77,7 @@ impl From<Refusal> for ActivityError {
 impl fmt::Display for Act {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Kick { address } => write!(f, "take {address} out"),
+            Self::Kick { address } => write!(f, "remove {address}"),
             Self::RestartOne { address } => write!(f, "restart {address}"),
             Self::RestartAll => f.write_str("restart the members one after the other"),
             Self::Delete { address } => write!(f, "delete the pod at {address}"),
@@ -93,10 +93,10 @@ impl fmt::Display for Act {
 pub fn allow(raft: &Raft, act: Act) -> Result<Evidence, Refusal> {
     let mut why: Vec<String> = Vec::new();
     if raft.cluster.is_none() {
-        why.push("no member tells the cluster's id".to_owned());
+        why.push("no member reports the cluster ID".to_owned());
     }
     if raft.leader.is_none() {
-        why.push("no server leads with a majority behind it".to_owned());
+        why.push("no server leads with a majority".to_owned());
     }
     why.extend(raft.troubles.iter().filter(|trouble| !tolerates(raft, act, trouble)).map(ToString::to_string));
     let stops_writes = match act {
@@ -138,7 +138,7 @@ fn tolerates(raft: &Raft, act: Act, trouble: &Trouble) -> bool {
 }
 
 /// What is said where no server tells any.
-const UNKNOWN: &str = "its members are not known";
+const UNKNOWN: &str = "its members are unknown";
 
 fn kick(raft: &Raft, address: IpAddr, why: &mut Vec<String>) -> bool {
     let voters = raft.voters().count();
@@ -157,11 +157,11 @@ fn kick(raft: &Raft, address: IpAddr, why: &mut Vec<String>) -> bool {
     let after = voters.saturating_sub(1);
     let live = raft.voters().filter(|server| server.address != address && counts(server)).count();
     if voters > 1 && live < quorum(after) {
-        why.push(format!("{live} of {after} members would be alive and caught up after it, and {} are needed", quorum(after)));
+        why.push(format!("{live} of {after} members would be alive and caught up afterwards, but {} are needed", quorum(after)));
     }
     let leaving = raft.voters().find(|server| server.address == address);
     if leaving.is_some_and(|server| server.standing == Standing::Leaving) {
-        why.push(format!("{address} is leaving by itself"));
+        why.push(format!("{address} is leaving on its own"));
     }
     false
 }
@@ -169,12 +169,12 @@ fn kick(raft: &Raft, address: IpAddr, why: &mut Vec<String>) -> bool {
 fn restart_one(raft: &Raft, address: IpAddr, why: &mut Vec<String>) -> bool {
     let voters = raft.voters().count();
     if !raft.voters().any(|server| server.address == address) {
-        why.push(format!("{address} is no member"));
+        why.push(format!("{address} is not a member"));
     }
     let others = raft.voters().filter(|server| server.address != address && counts(server)).count();
     if voters > 2 {
         if others < quorum(voters) {
-            why.push(format!("{others} of {voters} members would be alive meanwhile, and {} are needed", quorum(voters)));
+            why.push(format!("{others} of {voters} members would be alive in the meantime, but {} are needed", quorum(voters)));
         }
         return false;
     }
@@ -198,7 +198,7 @@ fn whole(raft: &Raft, why: &mut Vec<String>) {
 
 fn no_member(raft: &Raft, address: IpAddr, why: &mut Vec<String>) -> bool {
     let listed = raft.servers.iter().filter(|server| server.address == address && server.votes);
-    why.extend(listed.map(|server| format!("{} is a member: it must be taken out first", server.label())));
+    why.extend(listed.map(|server| format!("{} is a member: it must be removed first", server.label())));
     false
 }
 

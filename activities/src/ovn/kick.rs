@@ -54,7 +54,7 @@ impl Activity for KickServer {
     type Output = ServerKicked;
 
     fn summary(&self) -> String {
-        format!("take {} ({}) out of the {} database", self.address, self.short, self.database)
+        format!("remove {} ({}) from the {} database", self.address, self.short, self.database)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -127,7 +127,7 @@ struct Order {
 
 impl Order {
     fn answered(&self, said: &str) -> String {
-        format!("told to take {} out, pod {} said {said:?}", self.server, self.pod)
+        format!("told to remove {}, pod {} said {said:?}", self.server, self.pod)
     }
 }
 
@@ -152,19 +152,19 @@ impl KickServer {
     fn decide(&self, raft: &Raft) -> Result<Next, ActivityError> {
         let foreign = raft.troubles.iter().find(|trouble| trouble.kind == TroubleKind::Foreign);
         if let (None, Some(foreign)) = (raft.voters().next(), foreign) {
-            let text = format!("the {} database is not cluster {} any more: {foreign}; plan again", self.database, self.cluster);
+            let text = format!("the {} database is no longer cluster {}: {foreign}; plan again", self.database, self.cluster);
             return Err(ActivityError::permanent("other-cluster", text));
         }
         let Some(leader) = raft.leader else { return Err(self.refused(raft)) };
         let Some(target) = raft.voters().find(|server| server.address == self.address) else { return self.without(raft) };
         let voters = addresses(raft.voters());
         if voters != sorted(&self.voters) {
-            return Err(self.drifted(&format!("its members were {}, and are {}", join(&sorted(&self.voters)), join(&voters))));
+            return Err(self.drifted(&format!("its members were {} and are now {}", join(&sorted(&self.voters)), join(&voters))));
         }
         let same = judge::is_pinned(self, target);
         if !same || target.id.is_some_and(|now| self.id.is_some_and(|pinned| now != pinned)) {
             let (was, is) = (self.pinned(), target.id.map_or_else(|| target.short.clone(), |id| id.to_string()));
-            return Err(self.drifted(&format!("the server at {} was {was}, and is {is}", self.address)));
+            return Err(self.drifted(&format!("the server at {} was {was} and is now {is}", self.address)));
         }
         guard::allow(raft, Act::Kick { address: self.address })?;
         let teller = |server: &&Server| server.address != self.address && counts(server) && server.pod.is_some();
@@ -183,7 +183,7 @@ impl KickServer {
             return Err(self.drifted(&format!("its members should be {}, and are {}", join(&rest), join(&voters))));
         }
         match judge::judge(self, raft) {
-            Settled::Gone(seen) => Ok(Next::Gone(format!("it was out before anything was sent: {seen}"))),
+            Settled::Gone(seen) => Ok(Next::Gone(format!("it was removed before anything was sent: {seen}"))),
             Settled::Still(seen) | Settled::NotYet(seen) => Err(ActivityError::transient("kick-unsettled", seen)),
         }
     }

@@ -51,7 +51,7 @@ impl Activity for LabelNode {
         if *central {
             format!("label node {node} {}={}", ROLE.0, ROLE.1)
         } else {
-            format!("take the label {} from node {node}", ROLE.0)
+            format!("remove the label {} from node {node}", ROLE.0)
         }
     }
 

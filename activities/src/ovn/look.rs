@@ -104,9 +104,9 @@ impl CentralSettings {
         let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
         let node_ips =
             parts.map(|part| part.trim_matches(['[', ']']).parse().map_err(|_| part)).collect::<Result<Vec<IpAddr>, _>>();
-        let node_ips = node_ips.map_err(|part| other_mode(&format!("NODE_IPS has {part:?}, which is no address")))?;
+        let node_ips = node_ips.map_err(|part| other_mode(&format!("NODE_IPS has {part:?}, which is not an IP address")))?;
         if node_ips.is_empty() {
-            return Err(other_mode("it has no NODE_IPS: a single replica on a volume of its own is no raft"));
+            return Err(other_mode("it has no NODE_IPS: a single replica with its own volume is not a raft cluster"));
         }
         if !selects_by_role(&deployment.spec.template.spec) {
             return Err(other_label(&deployment.spec.template.spec));
@@ -142,10 +142,10 @@ fn other_label(pod: &PodSpec) -> ActivityError {
 }
 
 fn other_mode(why: &str) -> ActivityError {
-    let rule = "members can be exchanged only where the Deployment ovn-central in kube-system tells its pods their addresses by NODE_IPS";
+    let rule = "members can only be changed where the Deployment ovn-central in kube-system has their addresses in NODE_IPS";
     ActivityError::permanent(
         "not-node-ips",
-        format!("{rule}, and {why}; see `kubectl get deployment,statefulset -n kube-system`"),
+        format!("{rule}, but {why}; see `kubectl get deployment,statefulset -n kube-system`"),
     )
 }
 
@@ -206,7 +206,7 @@ pub(super) fn version_of(image: &str) -> Option<semver::Version> {
 async fn ask(cluster: &Cluster, database: Database, pods: &[CentralPod]) -> Result<Vec<Answer>, CallError> {
     let each = pods.iter().map(|pod| async move {
         let said =
-            if pod.runs { said(cluster, database, &pod.name).await? } else { Said::Nothing("the pod does not run".to_owned()) };
+            if pod.runs { said(cluster, database, &pod.name).await? } else { Said::Nothing("the pod is not running".to_owned()) };
         Ok(Answer { pod: pod.name.clone(), address: pod.address, runs: pod.runs, said })
     });
     join_all(each).await.into_iter().collect()
@@ -236,7 +236,7 @@ async fn told(cluster: &Cluster, database: Database, pod: &str, command: &str) -
         Err(error) if error.is_forbidden() || error.is_unauthorized() => Err(error),
         Err(error) => Ok(Err(error.to_string())),
         Ok(Ended { code: 0, stdout, stderr }) if stderr.is_empty() => {
-            Ok(String::from_utf8(stdout).map_err(|_| format!("{command} told something that is no text")))
+            Ok(String::from_utf8(stdout).map_err(|_| format!("the output of {command} is not text")))
         }
         Ok(ended) => Ok(Err(ended.in_words())),
     }

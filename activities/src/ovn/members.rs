@@ -106,8 +106,8 @@ impl Watch {
         let (lost, timer) = (now.since(since), Duration::from_millis(raft.election_timer_ms));
         match verdict {
             Verdict::NotYet(ref why) if lost > timer * TIMERS => Verdict::NotYet(format!(
-                "nobody has led the {} database for {} s, more than {TIMERS} election timers ({} ms): elections fail, or too few \
-                 members are alive; look at the members' logs and disks; {why}",
+                "the {} database has had no leader for {} s, more than {TIMERS} election timers ({} ms): elections fail, or too \
+                 few members are alive; check the members' logs and disks; {why}",
                 wait.database,
                 lost.as_secs(),
                 timer.as_millis(),
@@ -118,7 +118,7 @@ impl Watch {
 
     fn miss(&mut self, error: &ActivityError) -> String {
         self.met = 0;
-        format!("the cluster can't be asked: {error}")
+        format!("the cluster can't be reached: {error}")
     }
 
     fn weigh(&mut self, verdict: Verdict) -> Verdict {
@@ -128,7 +128,7 @@ impl Watch {
         };
         self.met += 1;
         if self.met < SAMPLES {
-            Verdict::NotYet(format!("the members agree, to be seen once more: {evidence}"))
+            Verdict::NotYet(format!("the members agree, checking once more: {evidence}"))
         } else {
             Verdict::Met(evidence)
         }
@@ -166,9 +166,9 @@ fn judge(wait: &AwaitMembers, raft: &Raft) -> Verdict {
 impl AwaitMembers {
     fn foreign(&self, trouble: &Trouble) -> ActivityError {
         let text = format!(
-            "{trouble}, and the {} database is cluster {}. Clients that reach it see an empty network: take its address out of NODE_IPS \
-             of deployment/ovn-central (`kubectl set env -n {NAMESPACE} deployment/ovn-central NODE_IPS=…`), move its databases aside on \
-             its node, then retry",
+            "{trouble}, and the {} database is cluster {}. Clients that reach it see an empty network: remove its address from \
+             NODE_IPS of deployment/ovn-central (`kubectl set env -n {NAMESPACE} deployment/ovn-central NODE_IPS=…`), move its \
+             databases aside on its node, then retry",
             self.database, self.cluster
         );
         ActivityError::permanent("foreign-cluster", text)
@@ -176,8 +176,8 @@ impl AwaitMembers {
 
     fn too_late(&self, not_yet: &str) -> ActivityError {
         let text = format!(
-            "waited {} minutes for the members of the {} database to be {}: {not_yet}; see `kubectl logs -n {NAMESPACE} -l app=ovn-central`, \
-             mend what is named, then retry",
+            "waited {} minutes for the members of the {} database to be {}: {not_yet}; see `kubectl logs -n {NAMESPACE} -l \
+             app=ovn-central`, fix the cause, then retry",
             LIMIT.as_secs() / 60,
             self.database,
             super::list(&self.members),

@@ -101,7 +101,7 @@ impl<'a> Views<'a> {
                     Some(address) => {
                         views.push(View { pod: &answer.pod, node: answer.address, address, status, storage });
                     }
-                    None => mute.push((answer, format!("its raft address {} is not one", status.address))),
+                    None => mute.push((answer, format!("its raft address {} is not valid", status.address))),
                 },
             }
         }
@@ -148,7 +148,7 @@ impl<'a> Views<'a> {
             let Some(address) = address_of(&listed.address) else {
                 // Without it the voters can't be counted: nobody may act on the rest.
                 raft.leader = None;
-                raft.amiss([], format!("a member's raft address is not one: {}", listed.address));
+                raft.amiss([], format!("a member's raft address is not valid: {}", listed.address));
                 continue;
             };
             if raft.servers.iter().any(|known| known.address == address) {
@@ -237,7 +237,7 @@ impl Raft {
 const SHORT: usize = 4;
 
 /// What is said of a pod whose server does not know the database.
-pub(super) const NOT_SERVED: &str = "it does not serve the database: it was taken out, or can't read its file";
+pub(super) const NOT_SERVED: &str = "it does not serve the database: it was removed, or can't read its file";
 
 /// `tcp:[172.18.0.5]:6643`, `tcp:172.18.0.5:6643`, `ssl:[fd00::5]:6643`.
 pub(super) fn address_of(raft: &str) -> Option<IpAddr> {

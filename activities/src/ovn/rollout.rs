@@ -24,10 +24,10 @@ pub(super) fn of_deployment(deployment: &Deployment) -> Progress {
         return Progress::Stuck(condition.explanation().to_owned());
     }
     if status.updated_replicas < wished {
-        return Progress::Waiting(format!("{} of {wished} pods are new", status.updated_replicas));
+        return Progress::Waiting(format!("{} of {wished} pods are updated", status.updated_replicas));
     }
     if status.replicas > status.updated_replicas {
-        return Progress::Waiting(format!("{} old pods are there still", status.replicas - status.updated_replicas));
+        return Progress::Waiting(format!("{} old pods are still there", status.replicas - status.updated_replicas));
     }
     if status.available_replicas < status.updated_replicas {
         return Progress::Waiting(format!("{} of {} new pods are available", status.available_replicas, status.updated_replicas));
@@ -42,7 +42,7 @@ pub(super) fn of_daemon_set(set: &DaemonSet) -> Progress {
         return Progress::Waiting("its change is not observed yet".to_owned());
     }
     if status.updated_number_scheduled < wished {
-        return Progress::Waiting(format!("{} of {wished} pods are new", status.updated_number_scheduled));
+        return Progress::Waiting(format!("{} of {wished} pods are updated", status.updated_number_scheduled));
     }
     if status.number_available < wished {
         return Progress::Waiting(format!("{} of {wished} pods are available", status.number_available));
@@ -127,8 +127,8 @@ mod tests {
         check(5, [3, 3, 3], "", "waiting: its change is not observed yet");
         check(5, [3, 3, 3], "ProgressDeadlineExceeded", "waiting: its change is not observed yet");
         check(4, [3, 3, 2], "ProgressDeadlineExceeded", "stuck: as told");
-        check(4, [3, 2, 2], "", "waiting: 2 of 3 pods are new");
-        check(4, [4, 3, 3], "", "waiting: 1 old pods are there still");
+        check(4, [3, 2, 2], "", "waiting: 2 of 3 pods are updated");
+        check(4, [4, 3, 3], "", "waiting: 1 old pods are still there");
         check(4, [3, 3, 2], "", "waiting: 2 of 3 new pods are available");
     }
 
@@ -142,7 +142,7 @@ mod tests {
         };
         check(2, 3, 3, "done");
         check(3, 3, 3, "waiting: its change is not observed yet");
-        check(2, 2, 3, "waiting: 2 of 3 pods are new");
+        check(2, 2, 3, "waiting: 2 of 3 pods are updated");
         check(2, 3, 2, "waiting: 2 of 3 pods are available");
     }
 

@@ -175,7 +175,7 @@ pub enum StatusError {
         bytes: usize,
     },
     /// A line is not one that a status has.
-    #[error("line {line} of the raft status is not known: {text:?}")]
+    #[error("line {line} of the raft status is not understood: {text:?}")]
     UnknownLine {
         /// Which, from 1.
         line: usize,
@@ -193,10 +193,10 @@ pub enum StatusError {
         wanted: &'static str,
     },
     /// A line stands twice.
-    #[error("the raft status says {0:?} twice")]
+    #[error("the raft status has {0:?} twice")]
     Twice(&'static str),
     /// A line is missing.
-    #[error("the raft status does not say {0:?}")]
+    #[error("the raft status does not have {0:?}")]
     Missing(&'static str),
 }
 

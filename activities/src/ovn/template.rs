@@ -23,9 +23,9 @@ impl Told {
         let (at, found) = found.ok_or_else(|| format!("there is no container {container}"))?;
         let last = found.env.iter().enumerate().rev().find(|(_, one)| one.name == variable);
         let (index, last) = last.ok_or_else(|| format!("container {container} has no {variable}"))?;
-        let text = last.value.clone().ok_or_else(|| format!("{variable} of container {container} is taken from elsewhere"))?;
-        let addresses =
-            addresses(&text).map_err(|word| format!("{variable} of container {container} has {word:?}, no address"))?;
+        let text = last.value.clone().ok_or_else(|| format!("{variable} of container {container} comes from another object"))?;
+        let addresses = addresses(&text)
+            .map_err(|word| format!("{variable} of container {container} has {word:?}, which is not an address"))?;
         Ok(Self { addresses, container: (at, container.to_owned()), variable: (index, variable.to_owned()), text })
     }
 
@@ -70,8 +70,12 @@ mod tests {
         check(json!([{"name": "IPS", "value": "10.0.0.1, fd00::2"}]), Ok("10.0.0.1,fd00::2"));
         check(json!([{"name": "IPS", "value": "10.0.0.1"}, {"name": "IPS", "value": "10.0.0.2"}]), Ok("10.0.0.2"));
         check(json!([{"name": "IPS", "value": ""}]), Ok(""));
-        check(json!([{"name": "IPS", "value": "10.0.0.1,node-b"}]), Err("IPS of container main has \"node-b\", no address"));
-        check(json!([{"name": "IPS", "valueFrom": {"fieldRef": {}}}]), Err("IPS of container main is taken from elsewhere"));
+        check(
+            json!([{"name": "IPS", "value": "10.0.0.1,node-b"}]),
+            Err("IPS of container main has \"node-b\", which is not an \
+                                                                         address"),
+        );
+        check(json!([{"name": "IPS", "valueFrom": {"fieldRef": {}}}]), Err("IPS of container main comes from another object"));
         check(json!([{"name": "OTHER", "value": "10.0.0.1"}]), Err("container main has no IPS"));
         assert_eq!(Told::read(&spec(&json!([])), "else", "IPS").unwrap_err(), "there is no container else");
     }

@@ -26,10 +26,10 @@ impl fmt::Display for AcceptedCheck {
 
 /// Checks that can't be accepted: data or a quorum would be lost, or the update could not work.
 const FIRM: [(&str, &str); 6] = [
-    ("platform", "the update could not work on this cluster"),
-    ("access", "the run would stop half-way, at the first step without its permission"),
+    ("platform", "the update can't work on this cluster"),
+    ("access", "the run would stop half-way, at the first step that lacks a permission"),
     ("etcd", "a reboot could lose etcd's quorum, and the cluster with it"),
-    ("risks", "a risk is accepted by its own name, with --accept-risk"),
+    ("risks", "risks are accepted by name, with --accept-risk"),
     ("lock", "two runs would change the cluster at the same time"),
     ("storage", "a reboot could lose data"),
 ];

@@ -23,17 +23,20 @@ pub(super) fn capacity(facts: &Facts, _: &Preflight) -> Check {
         if !crowded.is_empty() {
             let (count, names) = (crowded.len(), named(&crowded));
             let name = pool.name();
-            found.warn([format!("pool {name}: with {away} of {members} nodes away {count} pods find no room: {names}")]);
+            found.warn([format!(
+                "pool {name}: with {away} of {members} nodes down, these pods have no room on the others \
+                                 ({count}): {names}"
+            )]);
         }
-        found.fine(format!("pool {}: the pods of {away} of {members} nodes find room on the others", pool.name()));
+        found.fine(format!("pool {}: with {away} of {members} nodes down, all pods have room on the others", pool.name()));
     }
     if found.fine.is_empty() {
-        found.fine("a single node: everything is down while it reboots");
+        found.fine("single node: everything is down while it reboots");
     }
     found.judge(
         "capacity",
-        "the other nodes have room for the pods of those that reboot",
-        "lower the pool's maxUnavailable, add nodes, or scale something down for the time of the update",
+        "the other nodes have room for the pods of rebooting nodes",
+        "lower the pool's maxUnavailable, add nodes, or scale workloads down during the update",
     )
 }
 
@@ -67,12 +70,12 @@ pub(super) fn evictable(facts: &Facts, _: &Preflight) -> Check {
             | BlockCause::Bare => found.warn([line]),
         }
     }
-    found.warn(facts.volumes.unreadable().map(|why| format!("volumes {why}")));
-    found.warn(facts.virtual_machines.unreadable().map(|why| format!("virtual machines {why}")));
-    found.fine("no pod is lost, tied to its node or stuck");
+    found.unread("volumes", &facts.volumes);
+    found.unread("virtual machines", &facts.virtual_machines);
+    found.fine("no pod would be lost, tied to its node or stuck");
     found.judge(
         "evictable",
         "pods survive the drain of their node",
-        "have the owners move or stop the named pods before their node's turn",
+        "ask the owners to move or stop these pods before their node is drained",
     )
 }

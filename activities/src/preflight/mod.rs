@@ -27,6 +27,8 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use crate::cluster::Cluster;
 use crate::drain::predict;
 use crate::health::PrometheusProbe;
+use crate::ids::PoolName;
+use crate::plural::count;
 use crate::release::{Minor, Release};
 
 /// Reads the state of a cluster and judges whether an EUS-to-EUS update may begin.
@@ -63,6 +65,9 @@ pub struct Preflight {
     /// Checks that a person accepts although they block.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accepted_checks: Vec<AcceptedCheck>,
+    /// Pools that an earlier run left paused, and that this one takes over.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_paused: Vec<PoolName>,
 }
 
 /// The step of a run that needs the longest window.
@@ -89,6 +94,7 @@ impl Preflight {
             prometheus: None,
             blackout: None,
             accepted_checks: Vec::new(),
+            left_paused: Vec::new(),
         }
     }
 }
@@ -97,7 +103,7 @@ type CheckFn = fn(&Facts, &Preflight) -> Check;
 
 /// The catalogue: every check with its number, in the order of the numbers. P24 (addresses and MTU of another network
 /// plugin) and P26 (health of an OVN database) belong to procedures that are not updates.
-const CHECKS: [(&str, CheckFn); 34] = [
+const CHECKS: [(&str, CheckFn); 35] = [
     ("P01", platform::platform),
     ("P02", others::access),
     ("P03", platform::clock),
@@ -113,6 +119,7 @@ const CHECKS: [(&str, CheckFn); 34] = [
     ("P10", capacity::capacity),
     ("P11", capacity::evictable),
     ("P12", quorum::etcd),
+    ("P12", quorum::backup),
     ("P13", pools::certificates),
     ("P14", workloads::removed_apis),
     ("P15", releases::installed_operators),
@@ -164,10 +171,13 @@ impl Preflight {
         self.ways().into_iter().any(|hop| Some(hop) != here)
     }
 
-    /// Of an update that was started by hand only the rest is judged.
+    /// Of an update that was started by hand, or stopped, only the rest is judged.
     fn rest_of(mut self, facts: &Facts) -> Self {
-        if let Some(here) = facts.minor().filter(|_| self.hops.is_empty()) {
-            self.hops = here.path_to(self.target);
+        let Some(here) = facts.minor().filter(|_| self.hops.is_empty()) else { return self };
+        self.hops = here.path_to(self.target);
+        if here == self.target {
+            // Only pools are left, which is as within a minor release: no step of the control plane has to fit a window.
+            (self.hops, self.longest_step) = (vec![here], None);
         }
         self
     }
@@ -185,7 +195,7 @@ impl Activity for Preflight {
     type Output = PreflightReport;
 
     fn summary(&self) -> String {
-        format!("check whether the cluster is fit for the update to {}", self.target)
+        format!("check whether the cluster is ready for the update to {}", self.target)
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PreflightReport, ActivityError> {

@@ -2,7 +2,7 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 
-use super::{Check, Facts, Findings, Preflight};
+use super::{Check, Facts, Findings, Preflight, count};
 use crate::condition::{configuring, not_ready};
 use crate::views::{Conditions as _, MachineConfigPool, Node, SigningRequest, View};
 
@@ -11,7 +11,7 @@ use crate::views::{Conditions as _, MachineConfigPool, Node, SigningRequest, Vie
 pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = Findings::default();
     if facts.nodes.is_empty() {
-        found.blocking.push("the cluster shows no nodes".to_owned());
+        found.blocking.push("the cluster has no nodes".to_owned());
     }
     for node in &facts.nodes {
         found.blocking.extend(not_ready(node).or_else(|| configuring(node)).map(|reason| reason.to_string()));
@@ -23,8 +23,8 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> Check {
             found.warn(unmanaged(node));
         }
     }
-    found.fine.push(format!("{} nodes ready and settled", facts.nodes.len()));
-    found.judge("nodes", "nodes are ready and settled", "bring the named nodes back, then plan again")
+    found.fine.push(format!("{} ready, none being configured", count(facts.nodes.len(), "node")));
+    found.judge("nodes", "nodes are ready and not being changed", "bring these nodes back first (`oc describe node`)")
 }
 
 fn pressure(node: &Node) -> Option<String> {
@@ -36,7 +36,7 @@ fn pressure(node: &Node) -> Option<String> {
 fn outdated(node: &Node, plan: &Preflight) -> Option<String> {
     let (has, to) = (node.kubelet_minor()?, plan.last_hop());
     let least = to.oldest_kubelet();
-    (has < least).then(|| format!("node {} runs kubelet 1.{has}, {to} goes along with 1.{least} at the least", node.name()))
+    (has < least).then(|| format!("node {} runs kubelet 1.{has}, but {to} needs at least 1.{least}", node.name()))
 }
 
 /// The operator refuses to configure a node that two custom pools select.
@@ -50,9 +50,7 @@ fn torn(node: &Node, facts: &Facts) -> Option<String> {
 fn unmanaged(node: &Node) -> Option<String> {
     let system = &node.status.node_info.os_image;
     let plain = system.starts_with("Red Hat Enterprise Linux") && !system.contains("CoreOS");
-    plain.then(|| {
-        format!("node {} runs {system}: it is updated with the vendor's playbook, after its pool is let go", node.name())
-    })
+    plain.then(|| format!("node {} runs {system}: update it with the vendor's playbook after its pool is unpaused", node.name()))
 }
 
 /// No node is cordoned by anybody but the machine-config operator: it would eat its pool's budget (F4).
@@ -60,15 +58,15 @@ pub(super) fn cordons(facts: &Facts, _: &Preflight) -> Check {
     let mut found = Findings::default();
     for node in facts.nodes.iter().filter(|node| node.spec.unschedulable && !node.is_drained_by_operator()) {
         let since = node.cordoned_at().map(|at| format!(" since {}", at.to_datetime().format("%Y-%m-%d %H:%MZ")));
-        let who = who_cordoned(node).unwrap_or("somebody");
+        let who = who_cordoned(node).unwrap_or("someone");
         found.worrying.push(format!("node {} is cordoned by {who}{}", node.name(), since.unwrap_or_default()));
     }
     found.warn(facts.pools.iter().filter_map(|pool| eaten(pool, facts)));
     found.fine.push("no node is cordoned".to_owned());
     found.judge(
         "cordons",
-        "no foreign cordons",
-        "uncordon the node with `oc adm uncordon`, or know that it counts as unavailable in its pool",
+        "no node is cordoned",
+        "uncordon it with `oc adm uncordon NODE`; until then it counts as unavailable in its pool",
     )
 }
 
@@ -87,18 +85,20 @@ fn eaten(pool: &MachineConfigPool, facts: &Facts) -> Option<String> {
     let away = members.iter().filter(|node| node.spec.unschedulable && !node.is_drained_by_operator()).count();
     let allowed = pool.at_once(members.len());
     (away > 0 && away >= allowed)
-        .then(|| format!("pool {} may have {allowed} away and {away} are: its update will not begin", pool.name()))
+        .then(|| format!("pool {} allows {allowed} unavailable and has {away}: its update won't start", pool.name()))
 }
 
 /// No node waits for a certificate (F9).
 pub(super) fn signing_requests(facts: &Facts, _: &Preflight) -> Check {
     let mut found = Findings::default();
     let waits = |request: &&SigningRequest| request.conditions().is_empty();
-    found.worrying.extend(facts.signing_requests.iter().filter(waits).map(|request| format!("{} is pending", request.name())));
+    found
+        .worrying
+        .extend(facts.signing_requests.iter().filter(waits).map(|request| format!("request {} is pending", request.name())));
     found.fine.push("no pending requests".to_owned());
     found.judge(
         "signing-requests",
         "no certificate signing requests are pending",
-        "look at them with `oc get csr` and approve those of your own nodes",
+        "check them with `oc get csr` and approve those of your own nodes",
     )
 }

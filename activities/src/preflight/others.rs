@@ -15,11 +15,11 @@ use crate::views::{ClusterVersion, MachineConfigPool, MachineHealthCheck, View};
 pub(super) fn access(facts: &Facts, _: &Preflight) -> Check {
     let mut found = Findings::default();
     found.block(facts.denied.all().iter().map(|permission| format!("permission missing: {permission}")));
-    found.warn(facts.denied.unreadable().map(|why| format!("what this login may do {why}")));
+    found.unread("the permissions of this login", &facts.denied);
     found.fine("every permission that the run needs is granted");
     found.judge(
         "access",
-        "this login may do what the run will do",
+        "this login has the permissions that the run needs",
         "have what `windlass rbac eus-update` prints applied for this login",
     )
 }
@@ -39,17 +39,17 @@ pub(super) fn lock(facts: &Facts, _: &Preflight) -> Check {
                 found.block([format!("{holder} holds the lease windlass/windlass, renewed at {}", minute(renewed))]);
             }
             Some(renewed) => {
-                found.warn([format!("{holder} left the lease windlass/windlass behind, renewed last at {}", minute(renewed))]);
+                found.warn([format!("{holder} left the lease windlass/windlass behind, last renewed at {}", minute(renewed))]);
             }
             None => found.warn([format!("{holder} holds the lease windlass/windlass and never renewed it")]),
         }
     }
-    found.warn(facts.lock.unreadable().map(|why| format!("the lease windlass/windlass {why}")));
-    found.fine("no other run holds the cluster");
+    found.unread("the lease windlass/windlass", &facts.lock);
+    found.fine("no other worker holds the cluster's lease");
     found.judge(
         "lock",
-        "no other run works on this cluster",
-        "let the other run end, or cancel it where it is driven; if that machine is lost, `windlass adopt` takes its runs over",
+        "no other worker is changing this cluster",
+        "let the other run finish, or cancel it on its machine; if that machine is lost, `windlass adopt` takes over its runs",
     )
 }
 
@@ -82,23 +82,23 @@ pub(super) fn leftovers(facts: &Facts, plan: &Preflight) -> Check {
         found.block(overrides);
     }
     if spec.desired_update.as_ref().is_some_and(|update| update.force) {
-        found.warn(["the last update was forced: signature and Upgradeable were not looked at".to_owned()]);
+        found.warn(["the last update was forced: signature and Upgradeable were not checked".to_owned()]);
     }
     found.warn(facts.pools.iter().filter_map(|pool| ours(pool, "pool")));
     found.warn(facts.nodes.iter().filter_map(|node| ours(node, "node")));
-    found.fine("no overrides, no forced update, no annotations of an earlier run");
+    found.fine("no overrides, no forced update, no annotations from an earlier run");
     found.judge(
         "leftovers",
-        "nothing is left of earlier maintenance",
-        "`oc patch clusterversion version --type merge -p '{\"spec\":{\"overrides\":null}}'` clears overrides; of an earlier run \
-         `windlass list` and `windlass resume` give back the rest",
+        "nothing is left over from earlier maintenance",
+        "`oc patch clusterversion version --type merge -p '{\"spec\":{\"overrides\":null}}'` clears overrides; `windlass \
+         leftovers` lists what an earlier run left, `windlass resume` finishes that run",
     )
 }
 
 fn ours<K: View>(object: &K, kind: &str) -> Option<String> {
     let annotations = object.meta().annotations.as_ref()?;
     let (key, value) = annotations.iter().find(|(key, value)| key.starts_with(OURS) || value.starts_with("windlass/"))?;
-    Some(format!("{kind} {} carries {key}={value} of an earlier run", object.name()))
+    Some(format!("{kind} {} still has {key}={value} from an earlier run", object.name()))
 }
 
 /// Field managers that write what a repository says, again and again.
@@ -129,11 +129,11 @@ pub(super) fn reconcilers(facts: &Facts, _: &Preflight) -> Check {
     found.warn(reconciled::<ClusterVersion>(&facts.version, "clusterversion"));
     found.warn(facts.pools.iter().filter_map(|pool| reconciled::<MachineConfigPool>(pool, "pool")));
     found.warn(facts.health_checks.iter().filter_map(|check| reconciled::<MachineHealthCheck>(check, "machine health check")));
-    found.fine("nobody writes them again and again");
+    found.fine("no GitOps tool manages the pools, the ClusterVersion or the health checks");
     found.judge(
         "reconcilers",
-        "nobody reverts what the run changes",
-        "have the reconciler ignore spec.paused, spec.channel and the pausing annotation, or suspend it for the time of the update",
+        "no controller (GitOps) reverts the run's changes",
+        "have that tool ignore spec.paused, spec.channel and the pause annotation, or suspend it during the update",
     )
 }
 
@@ -146,5 +146,5 @@ fn reconciled<K: View>(object: &K, kind: &str) -> Option<String> {
         managers.filter(|manager| *manager != FIELD_MANAGER && RECONCILERS.iter().any(|known| manager.starts_with(known)));
     let signs: BTreeSet<String> = tracked.chain(writers.map(str::to_owned)).collect();
     let signs: Vec<String> = signs.into_iter().collect();
-    (!signs.is_empty()).then(|| format!("{kind} {} is reconciled by {}", object.name(), signs.join(", ")))
+    (!signs.is_empty()).then(|| format!("{kind} {} is managed by {}", object.name(), signs.join(", ")))
 }

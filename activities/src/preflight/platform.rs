@@ -28,23 +28,22 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> Check {
     }
     let platform = facts.platform.seen();
     if platform.is_some_and(|platform| platform.status.control_plane_topology == "External") {
-        found.block(["the control plane is hosted elsewhere: it is updated there".to_owned()]);
+        found.block(["the control plane is hosted outside this cluster: update it there".to_owned()]);
     }
     let plugin = facts.network.seen().map(|network| network.status.network_type.as_str()).unwrap_or_default();
     let gone = GONE_PLUGINS.iter().find(|(name, minor)| *name == plugin && plan.last_hop() >= *minor);
-    found
-        .block(gone.map(|(name, minor)| format!("the network plugin {name} is gone in {minor}: migrate to OVNKubernetes first")));
-    found.warn(facts.platform.unreadable().map(|why| format!("the platform {why}")));
-    found.warn(facts.network.unreadable().map(|why| format!("the network {why}")));
-    let names = ways.iter().map(Minor::to_string).collect::<Vec<_>>().join(" and ");
+    found.block(gone.map(|(name, minor)| format!("network plugin {name} is removed in {minor}: migrate to OVNKubernetes first")));
+    found.unread("the platform", &facts.platform);
+    found.unread("the network", &facts.network);
+    let mut path: Vec<String> = here.iter().chain(&ways).map(Minor::to_string).collect();
+    path.dedup();
     let kind = platform.map(|platform| platform.status.platform_status.kind.as_str()).filter(|kind| !kind.is_empty());
     let on = kind.map(|kind| format!(" on {kind}")).unwrap_or_default();
-    found.fine(format!("{}{on}, then {names}", here.map_or_else(|| "an unknown release".to_owned(), |here| here.to_string())));
-    found.judge(
-        "platform",
-        "the cluster is one that this update is for",
-        "choose the procedure for this cluster, or another target with --to",
-    )
+    found.fine(match path.as_slice() {
+        [minor] => format!("a patch release of {minor}{on}"),
+        _ => format!("{}{on}", path.join(" → ")),
+    });
+    found.judge("platform", "this update supports this cluster", "choose another workflow, or another target with --to")
 }
 
 /// Nothing is under way, nothing failed, nothing was refused.
@@ -52,12 +51,12 @@ pub(super) fn version(facts: &Facts, plan: &Preflight) -> Check {
     let version = &facts.version;
     let mut found = Findings::default();
     if !version.is_observed() {
-        found.blocking.push("the cluster-version operator has not looked at the last change yet".to_owned());
+        found.blocking.push("the cluster-version operator has not processed the last change yet".to_owned());
     }
     match version.status.history.first() {
-        Some(head) if head.state == HistoryState::Completed => found.fine.push(format!("{} is applied", head.version)),
-        Some(head) => found.blocking.push(format!("the update to {} is not completed", head.version)),
-        None => found.blocking.push("no release was applied yet".to_owned()),
+        Some(head) if head.state == HistoryState::Completed => found.fine.push(format!("{} is installed", head.version)),
+        Some(head) => found.blocking.push(format!("the update to {} is not finished", head.version)),
+        None => found.blocking.push("the installation is not finished".to_owned()),
     }
     for kind in ["Progressing", "Failing", "Invalid"] {
         if let Some(condition) = version.holds(kind) {
@@ -66,11 +65,16 @@ pub(super) fn version(facts: &Facts, plan: &Preflight) -> Check {
     }
     if let Some(refused) = version.condition("ReleaseAccepted").filter(|accepted| accepted.status == Status::False) {
         let text =
-            format!("the last update asked for was refused: {}; `oc adm upgrade --clear` withdraws it", refused.explanation());
+            format!("the last requested update was rejected: {}; `oc adm upgrade --clear` withdraws it", refused.explanation());
         // It would begin by itself as soon as the run has acknowledged what it waits for.
         if plan.leaves_minor(facts) { found.block([text]) } else { found.warn([text]) }
     }
-    found.judge("version", "no update is under way, failing or refused", "let `oc adm upgrade` become quiet, then plan again")
+    found.judge(
+        "version",
+        "no update is in progress, failing or rejected",
+        "wait until `oc adm upgrade` shows no update in \
+                                                                          progress and no error",
+    )
 }
 
 /// What a person has to attest before the next minor release.
@@ -79,14 +83,14 @@ pub(super) fn acknowledgements(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = Findings::default();
     if plan.leaves_minor(facts) {
         found.warn(gates.missing.iter().map(|gate| format!("{}: {}", gate.key, gate.text)));
-        found.fine(format!("{} acknowledged, none missing for this release", gates.acknowledged.len()));
+        found.fine(format!("{} given, none missing for this release", gates.acknowledged.len()));
     } else {
         found.fine("a patch release needs none");
     }
     found.judge(
         "acknowledgements",
         "administrator acknowledgements are given",
-        "check what the text says; the run asks for each, and for those of the second hop once the first is done",
+        "check what the text asks for; the run has you confirm each one before the update that needs it",
     )
 }
 
@@ -94,7 +98,7 @@ pub(super) fn acknowledgements(facts: &Facts, plan: &Preflight) -> Check {
 pub(super) fn operators(facts: &Facts, _: &Preflight) -> Check {
     let mut found = Findings::default();
     if facts.operators.is_empty() {
-        found.blocking.push("the cluster shows no operators".to_owned());
+        found.blocking.push("the cluster has no operators".to_owned());
     }
     for operator in &facts.operators {
         let troubles = operator_troubles(operator, facts.now).into_iter().map(|trouble| trouble.to_string());
@@ -105,8 +109,13 @@ pub(super) fn operators(facts: &Facts, _: &Preflight) -> Check {
             found.block(troubles);
         }
     }
-    found.fine.push(format!("{} operators available, not degraded, at rest", facts.operators.len()));
-    found.judge("operators", "cluster operators are healthy", "bring the named operators to rest, then plan again")
+    found.fine.push(format!("{} operators are available, not degraded and not progressing", facts.operators.len()));
+    found.judge(
+        "operators",
+        "cluster operators are healthy",
+        "wait for these operators, or fix them first (`oc get \
+                                                               clusteroperators`)",
+    )
 }
 
 /// Our clock and the cluster's agree.
@@ -117,5 +126,10 @@ pub(super) fn clock(facts: &Facts, _: &Preflight) -> Check {
         found.worrying.push(format!("this machine's clock and the cluster's are {seconds} s apart"));
     }
     found.fine.push(format!("{seconds} s apart"));
-    found.judge("clock", "this machine's clock and the cluster's agree", "synchronise this machine's clock: windows follow it")
+    found.judge(
+        "clock",
+        "this machine's clock and the cluster's agree",
+        "synchronise this machine's clock: maintenance windows \
+                                                                          depend on it",
+    )
 }

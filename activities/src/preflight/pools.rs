@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use windlass_engine::Timestamp;
 
-use super::{Check, Facts, Findings, Preflight, named};
+use super::{Check, Facts, Findings, Preflight, count, named};
 use crate::condition::pool_troubles;
 use crate::deadline::synced;
 use crate::machine_health::{described, is_ours};
@@ -24,10 +24,10 @@ const RENEWED_DAYS: u64 = 70;
 const MONTHLY: &str = "csr-signer-signer";
 
 /// What becomes of a pool that was paused by hand for an EUS update that is half done.
-const STAYS: &str = "the run keeps it paused and asks at the end, as for the others";
+const STAYS: &str = "the run keeps it paused, and asks before it unpauses it";
 
 /// Every pool is rolled out or held back on purpose, and not degraded.
-pub(super) fn pools(facts: &Facts, _: &Preflight) -> Check {
+pub(super) fn pools(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = Findings::default();
     if !facts.pools.iter().any(|pool| pool.name() == "master") {
         found.blocking.push("there is no pool master".to_owned());
@@ -36,14 +36,16 @@ pub(super) fn pools(facts: &Facts, _: &Preflight) -> Check {
         let name = pool.name();
         let by = pool.paused_by().map(|(by, since)| format!(", by {by} since {since}")).unwrap_or_default();
         if pool.spec.paused && pool.is_required_for_upgrade() {
-            found.block([format!("pool {name} is paused: the control plane's update would never end; unpause it")]);
+            found.block([format!("pool {name} is paused: the control plane's update would never finish; unpause it")]);
         } else if pool.spec.paused && is_left_behind(pool, facts) {
-            found.warn([format!("pool {name} is paused behind the control plane{by}; {STAYS}")]);
+            found.warn([format!("pool {name} is paused behind the control plane{by}")]);
+        } else if pool.spec.paused && plan.left_paused.iter().any(|left| left.as_str() == name) {
+            found.warn([format!("pool {name} is still paused from an earlier run, which this one continues")]);
         } else if pool.spec.paused {
-            found.block([format!("pool {name} is paused already{by}; its nodes may not be meant to reboot")]);
+            found.block([format!("pool {name} is already paused{by}; perhaps its nodes must not reboot")]);
         }
         if !pool.is_observed() {
-            found.blocking.push(format!("pool {name} has not been looked at since its last change"));
+            found.blocking.push(format!("pool {name}: the machine-config operator has not processed its last change yet"));
         }
         found.blocking.extend(pool_troubles(pool).iter().map(ToString::to_string));
         let (target, rolled_out) = (&pool.spec.configuration.name, &pool.status.configuration.name);
@@ -51,13 +53,15 @@ pub(super) fn pools(facts: &Facts, _: &Preflight) -> Check {
             let (updated, all) = (pool.status.updated_machine_count, pool.status.machine_count);
             found.blocking.push(format!("pool {name} is moving to {target}: {updated} of {all} nodes updated"));
         }
-        found.fine.push(format!("pool {name}: {} nodes at {rolled_out}", pool.status.machine_count));
+        let nodes = count(usize::try_from(pool.status.machine_count).unwrap_or_default(), "node");
+        found.fine.push(format!("pool {name} has {nodes} at {rolled_out}"));
     }
-    found.judge(
-        "pools",
-        "machine config pools are rolled out or held back on purpose",
-        "let pools that are moving finish; accept this check to have the run ask at the end before it unpauses a paused one",
-    )
+    let advice = if found.blocking.is_empty() {
+        STAYS
+    } else {
+        "let updating pools finish; if a pool is paused on purpose, accept this check: the run then asks before unpausing it"
+    };
+    found.judge("pools", "machine config pools are rolled out and not paused", advice)
 }
 
 /// Whether the nodes of a pool wait for the second half of an update: to unpause it now would reboot them once more.
@@ -74,23 +78,26 @@ pub(super) fn rendered_configs(facts: &Facts, _: &Preflight) -> Check {
         let naming = |node: &&Node| node.current_config() == name || node.desired_config() == name;
         let nodes: Vec<&str> = facts.nodes.iter().filter(naming).map(View::name).collect();
         let whose = if nodes.is_empty() { "a pool".to_owned() } else { named(&nodes) };
-        found.block([format!("{name} does not exist and {whose} names it")]);
+        found.block([format!("{name} does not exist but is used by {whose}")]);
     }
-    found.warn(facts.unrendered.unreadable().map(|why| format!("rendered configurations {why}")));
+    found.unread("rendered configurations", &facts.unrendered);
     if let Some(worker) = facts.pools.iter().find(|pool| pool.name() == "worker") {
         let custom = facts.pools.iter().filter(|pool| !matches!(pool.name(), "master" | "worker"));
         let same = custom.filter(|pool| pool.spec.configuration.source == worker.spec.configuration.source);
         let differing = same.filter(|pool| !worker.spec.configuration.source.is_empty() && contents(pool) != contents(worker));
         found.warn(differing.map(|pool| {
             let name = pool.name();
-            format!("pool {name} is made of the same as worker and renders differently: a node that moves between them reboots")
+            format!(
+                "pool {name} has the same machine configs as worker but renders differently: a node that moves between them \
+                     reboots"
+            )
         }));
     }
-    found.fine("all that are named exist");
+    found.fine("all that are in use exist");
     found.judge(
         "rendered-configs",
         "rendered configurations exist",
-        "have the machine-config operator render again, or restore the named configuration from another cluster or a backup",
+        "have the machine-config operator render them again, or restore them from a backup or another cluster",
     )
 }
 
@@ -103,11 +110,12 @@ fn contents(pool: &MachineConfigPool) -> &str {
 pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> Check {
     let mut found = Findings::default();
     for check in facts.health_checks.iter().map(described) {
+        let name = format!("machine health check {}", check.name);
         match check.paused {
-            None => found.fine.push(format!("{} will be paused and resumed", check.name)),
-            Some(by) if is_ours(&by) => found.worrying.push(format!("{} is still paused by run {by}", check.name)),
-            Some(by) if by.is_empty() => found.worrying.push(format!("{} is paused already and stays so", check.name)),
-            Some(by) => found.worrying.push(format!("{} is paused by {by} and stays so", check.name)),
+            None => found.fine(format!("{name} will be paused and resumed")),
+            Some(by) if is_ours(&by) => found.warn([format!("{name} is still paused by run {by}")]),
+            Some(by) if by.is_empty() => found.warn([format!("{name} is already paused and stays paused")]),
+            Some(by) => found.warn([format!("{name} is paused by {by} and stays paused")]),
         }
     }
     let operator = version_among(facts.installed.all());
@@ -118,19 +126,19 @@ pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> Check {
         match check.status.phase.as_str() {
             "Remediating" => found.block([format!("{name} is remediating a node")]),
             _ if state.is_paused_by_us() => found.warn([format!("{name} is still paused by an earlier run: {requests}")]),
-            _ if !state.pause_requests.is_empty() => found.warn([format!("{name} is paused already: {requests}")]),
-            _ if state.spares_updates => found.fine(format!("{name} leaves nodes alone while they are updated")),
+            _ if !state.pause_requests.is_empty() => found.warn([format!("{name} is already paused: {requests}")]),
+            _ if state.spares_updates => found.fine(format!("{name} ignores nodes that are being updated")),
             _ => found.fine(format!("{name} will be paused and resumed")),
         }
     }
-    found.warn(facts.node_health_checks.unreadable().map(|why| format!("node health checks {why}")));
+    found.unread("node health checks", &facts.node_health_checks);
     if found.fine.is_empty() {
-        found.fine.push("there are none".to_owned());
+        found.fine.push("there are no health checks".to_owned());
     }
     found.judge(
         "health-checks",
-        "machine and node health checks are known",
-        "let a remediation end; if a pause was forgotten, remove it (annotation cluster.x-k8s.io/paused, spec.pauseRequests), then plan again",
+        "machine and node health checks do not interfere",
+        "let a remediation finish; if a pause was forgotten, remove it (annotation cluster.x-k8s.io/paused, spec.pauseRequests)",
     )
 }
 
@@ -149,26 +157,31 @@ pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> Check {
         let days = at.since(facts.now).as_secs() / DAY.as_secs();
         soonest = Some(soonest.map_or(days, |soonest| soonest.min(days)));
         if at <= facts.now {
-            found.block([format!("signer {name} ended on {date}")]);
+            found.block([format!("signer {name} expired on {date}")]);
             continue;
         }
-        let text = format!("signer {name} ends in {days} days, on {date}");
+        let text = format!("signer {name} expires in {days} days, on {date}");
         match days {
             days if name == MONTHLY => {
                 found.warn((days < MARGIN_DAYS).then(|| format!("{text}; it should have been renewed long ago")));
             }
-            days if days < needed => found.block([format!("{text}; the pause may last {} days", plan.pause_days)]),
+            days if days < needed => found.block([format!("{text}; pools may stay paused for {} days", plan.pause_days)]),
             days if days < NOTEWORTHY_DAYS => found.warn([text]),
             _ => {}
         }
     }
-    found.fine(soonest.map_or_else(
-        || "no dated certificates found".to_owned(),
-        |days| format!("the first ends in {days} days, the pause may last {} days", plan.pause_days),
-    ));
+    match soonest {
+        Some(days) => {
+            found.fine(format!("the first one expires in {days} days; pools may stay paused for {} days", plan.pause_days));
+        }
+        None => found.unknown(
+            "no signer with an expiry date was found",
+            "check `oc get secret -n openshift-kube-apiserver-operator -o yaml`",
+        ),
+    }
     found.judge(
         "certificates",
-        "certificates outlast the time for which pools stay paused",
-        "have them rotated first, or plan a shorter pause",
+        "certificates stay valid while pools are paused",
+        "rotate them first, or plan a shorter pause (--pause-days)",
     )
 }

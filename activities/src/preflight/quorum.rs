@@ -2,44 +2,55 @@
 
 use std::collections::BTreeSet;
 
-use super::{Check, Facts, Findings, Preflight};
+use super::{Check, Facts, Findings, Look, Preflight, count};
 use crate::views::{Node, Status, View};
 
 /// Losing one of three members leaves two, which is enough; losing one of two does not.
 const VOTERS: usize = 3;
 
-/// Every control-plane node is a voting member of etcd (F32), and a person is reminded of the backup (F33).
+/// Every control-plane node is a voting member of etcd (F32).
 pub(super) fn etcd(facts: &Facts, _: &Preflight) -> Check {
     let mut found = Findings::default();
+    let conditions = facts.etcd.seen().map(|etcd| etcd.status.conditions.as_slice()).unwrap_or_default();
     for (kind, good) in [
         ("EtcdMembersAvailable", Status::True),
         ("EtcdMembersDegraded", Status::False),
         ("EtcdMembersProgressing", Status::False),
     ] {
-        let conditions = facts.etcd.seen().map(|etcd| etcd.status.conditions.as_slice()).unwrap_or_default();
         let wrong = conditions.iter().find(|one| one.kind == kind && one.status != good);
-        found.block(wrong.map(|condition| format!("{kind} is not as it should be: {}", condition.explanation())));
+        found.block(wrong.map(|condition| format!("etcd reports {kind}={:?}: {}", condition.status, condition.explanation())));
     }
     let control_plane = facts.nodes.iter().filter(|node| node.is_control_plane()).count();
     if let Some(members) = facts.etcd_endpoints.seen().map(|map| map.data.len()) {
         let wanted = control_plane.min(VOTERS);
         if members < wanted {
             found.block([format!(
-                "{members} voting members for {control_plane} control-plane nodes: one reboot loses the quorum"
+                "etcd has {members} voting members for {control_plane} control-plane nodes: one reboot loses the quorum"
             )]);
         } else if members % 2 == 0 {
-            found.warn([format!("{members} voting members: an even number survives no more than one less")]);
+            found.warn([format!("etcd has {members} voting members: an even number tolerates no more failures than one less")]);
         }
-        found.fine(format!("{members} voting members"));
+        found.fine(format!("etcd has {members} voting members"));
+    } else if conditions.iter().any(|one| one.kind == "EtcdMembersAvailable") {
+        found.fine("all members of etcd are available");
     }
-    found.warn(facts.etcd.unreadable().map(|why| format!("the operator of etcd {why}")));
-    found.warn(facts.etcd_endpoints.unreadable().map(|why| format!("the members of etcd {why}")));
-    // Nothing on a cluster tells of backups but those that it takes itself for an update, up to 4.14.
-    found.fine("take a backup with cluster-backup.sh and copy it away: the cluster does not tell whether there is one");
+    found.unread("the operator of etcd", &facts.etcd);
+    found.unread("the members of etcd", &facts.etcd_endpoints);
+    if found.fine.is_empty() && found.unchecked.is_empty() {
+        found.unknown("the cluster lists no members of etcd", "check them with `oc get etcd cluster -o yaml`");
+    }
+    found.judge("etcd", "etcd has its quorum", "bring every member back first (`oc get etcd cluster -o yaml`)")
+}
+
+/// A person is reminded of the backup (F33): no cluster keeps a record of backups but of those that it takes itself for an
+/// update, up to 4.14.
+pub(super) fn backup(_: &Facts, _: &Preflight) -> Check {
+    let mut found = Findings::default();
+    found.warn(["no etcd backup is known: the cluster keeps no record of backups".to_owned()]);
     found.judge(
-        "etcd",
-        "etcd has its quorum and a backup",
-        "bring every member back (`oc get etcd cluster -o yaml`), and take a backup with cluster-backup.sh",
+        "backup",
+        "there is a backup of etcd",
+        "take one with cluster-backup.sh on a control-plane node, and copy it off the cluster",
     )
 }
 
@@ -49,10 +60,10 @@ pub(super) fn storage(facts: &Facts, _: &Preflight) -> Check {
     for ceph in facts.storage.all() {
         let (name, health) = (format!("{}/{}", ceph.namespace_name(), ceph.name()), ceph.status.ceph.health.as_str());
         match health {
-            "HEALTH_OK" => found.fine(format!("storage cluster {name} is well")),
-            "HEALTH_WARN" => found.warn([format!("storage cluster {name} says {health}")]),
-            "" => found.warn([format!("storage cluster {name} does not say how it is")]),
-            _ => found.block([format!("storage cluster {name} says {health}: a reboot more may lose data")]),
+            "HEALTH_OK" => found.fine(format!("storage cluster {name} is healthy")),
+            "HEALTH_WARN" => found.warn([format!("storage cluster {name} reports {health}")]),
+            "" => found.warn([format!("storage cluster {name} does not report its health")]),
+            _ => found.block([format!("storage cluster {name} reports {health}: another reboot may lose data")]),
         }
     }
     let local: BTreeSet<&str> = facts
@@ -64,16 +75,16 @@ pub(super) fn storage(facts: &Facts, _: &Preflight) -> Check {
         .map(|(namespace, _)| namespace)
         .collect();
     let names = local.iter().copied().collect::<Vec<_>>().join(", ");
-    found.warn((!local.is_empty()).then(|| format!("volumes that are disks of single nodes are in use in {names}")));
-    found.warn(facts.storage.unreadable().map(|why| format!("storage clusters {why}")));
-    found.warn(facts.volumes.unreadable().map(|why| format!("volumes {why}")));
+    found.warn((!local.is_empty()).then(|| format!("local volumes, each on one node's disk, are in use in {names}")));
+    found.unread("storage clusters", &facts.storage);
+    found.unread("volumes", &facts.volumes);
     if found.fine.is_empty() {
-        found.fine("no storage cluster is served here, no local volume is in use");
+        found.fine("there is no storage cluster, and no local volume is in use");
     }
     found.judge(
         "storage",
         "storage survives the reboot of a node",
-        "let the storage cluster heal first; pods on local volumes are down while their node reboots",
+        "let the storage cluster recover first; pods on local volumes are down while their node reboots",
     )
 }
 
@@ -99,36 +110,38 @@ pub(super) fn out_of_band(facts: &Facts, _: &Preflight) -> Check {
         let lost: Vec<&str> =
             facts.nodes.iter().filter(|node| !reached.contains(machine(node).as_str())).map(View::name).collect();
         if !lost.is_empty() {
-            found.warn([format!("no management address is known of {}", super::named(&lost))]);
+            found.warn([format!("no management address (BMC) is known for {}", super::named(&lost))]);
         }
-        found.fine(format!("{} nodes, each with a management address", facts.nodes.len()));
+        found.fine(format!("{}, each with a management address (BMC)", count(facts.nodes.len(), "node")));
     } else if !platform.is_empty() {
-        found.fine(format!("{platform} has consoles of its own"));
+        found.fine(format!("{platform} provides consoles"));
     }
-    found.warn(facts.platform.unreadable().map(|why| format!("the platform {why}")));
-    found.warn(facts.hosts.unreadable().map(|why| format!("bare-metal hosts {why}")));
-    if found.fine.is_empty() {
-        found.fine("the platform is not known");
+    found.unread("the platform", &facts.platform);
+    found.unread("bare-metal hosts", &facts.hosts);
+    if found.fine.is_empty() && found.unchecked.is_empty() {
+        found.unknown("the platform is unknown", "make sure that you can reach the nodes' consoles");
     }
     found.judge(
         "out-of-band",
-        "a node that does not come back can be reached",
-        "have the addresses and logins of the consoles at hand before the window",
+        "a node that does not come back can be reached out of band",
+        "have the console addresses and logins ready before the window",
     )
 }
 
 /// Nothing that pages is firing, as far as Prometheus is configured.
 pub(super) fn alerts(facts: &Facts, _: &Preflight) -> Check {
     let mut found = Findings::default();
-    match facts.alerts.seen() {
-        None => found.fine("Prometheus is not configured"),
-        Some(Ok(evidence)) => found.fine.extend(evidence.iter().cloned()),
-        Some(Err(firing)) => found.block([firing.clone()]),
+    match &facts.alerts {
+        Look::Absent => {
+            found.unknown("no Prometheus is configured", "add the cluster's Prometheus to a probes file (--probes FILE)");
+        }
+        Look::Unreadable(_) => found.unread("alerts", &facts.alerts),
+        Look::Seen(Ok(evidence)) => found.fine.extend(evidence.iter().cloned()),
+        Look::Seen(Err(firing)) => found.block([firing.clone()]),
     }
-    found.warn(facts.alerts.unreadable().map(|why| format!("alerts {why}")));
     found.judge(
         "alerts",
         "no critical alert is firing",
-        "mend what the alerts name, or put them on the allow-list if they are known",
+        "fix what the alerts name, or put known ones on the allow-list of the probes file",
     )
 }

@@ -25,23 +25,24 @@ pub(super) fn path(facts: &Facts, plan: &Preflight) -> Check {
     let leading: Vec<&str> = channels.iter().map(String::as_str).filter(|channel| channel.ends_with(&ending)).collect();
     if !channels.is_empty() && leading.is_empty() && plan.releases.is_empty() {
         found.block([format!(
-            "{} is in no channel of {last}; edges from an older release appear 45 to 90 days after a new EUS release",
+            "{} is not in any channel of {last}; update paths from older releases appear 45 to 90 days after a new EUS release",
             version.status.desired.version
         )]);
     }
     let pinned: Vec<String> = plan.releases.iter().map(|release| release.version.to_string()).collect();
     if !pinned.is_empty() {
-        found.fine(format!("pinned: {}", pinned.join(", ")));
+        found.fine(format!("pinned releases: {}", pinned.join(", ")));
     }
-    found.fine(if leading.is_empty() {
-        format!("the cluster names no channels; the present one is {}", version.spec.channel)
-    } else {
-        format!("channels that lead there: {}", leading.join(", "))
-    });
+    if !leading.is_empty() {
+        found.fine(format!("channels that have the target: {}", leading.join(", ")));
+    } else if channels.is_empty() && pinned.is_empty() {
+        let channel = &version.spec.channel;
+        found.unknown(format!("the cluster lists no channels; the current one is {channel:?}"), "see `oc adm upgrade`");
+    }
     found.judge(
         "path",
-        "the cluster knows a way to the target",
-        "choose a channel that has the target with --channel, or mend the way to the update service (`oc adm upgrade`)",
+        "there is an update path to the target",
+        "choose a channel that has the target with --channel, or fix the connection to the update service (`oc adm upgrade`)",
     )
 }
 
@@ -62,19 +63,19 @@ pub(super) fn risks(facts: &Facts, plan: &Preflight) -> Check {
         let free = facts.version.recommended().filter(|release| of_hop(&release.version));
         let free = free.filter(|release| pinned.as_ref().is_none_or(|pinned| release.version == *pinned)).count();
         let Some(newest) = about.iter().max_by_key(|update| update.release.version.parse::<Version>().ok()) else {
-            found.fine(format!("{hop}: no release with risks"));
+            found.fine(format!("{hop}: no release with known risks"));
             continue;
         };
         if free > 0 {
-            found.fine(format!("{hop}: {free} releases without risks, {} with risks passed over", about.len()));
+            found.fine(format!("{hop}: releases without known risks: {free}; skipped because of risks: {}", about.len()));
             continue;
         }
         found.judge_risks(newest, plan);
     }
     found.judge(
         "risks",
-        "the releases on the way have no known risks",
-        "read what each risk says; accept it by its name, or wait for a release that mends it",
+        "the releases on the path have no known risks",
+        "read each risk; accept it with --accept-risk NAME, or wait for a release that fixes it",
     )
 }
 
@@ -108,25 +109,25 @@ pub(super) fn installed_operators(facts: &Facts, plan: &Preflight) -> Check {
         let name = format!("{}/{}", operator.namespace_name(), operator.name());
         let Some(most) = most(operator) else { continue };
         let Some(most) = minor_in(&most) else {
-            found.warn([format!("{name} says olm.maxOpenShiftVersion {most:?}, which is no release")]);
+            found.warn([format!("{name} has olm.maxOpenShiftVersion {most:?}, which is not a release")]);
             continue;
         };
         match hops.iter().position(|hop| *hop > most) {
-            Some(0) => found.block([format!("{name} goes up to {most}, the first hop is {}", hops[0])]),
+            Some(0) => found.block([format!("{name} supports up to {most}, but the first update goes to {}", hops[0])]),
             Some(later) => {
-                found.warn([format!("{name} goes up to {most}: update it before the hop to {}", hops[later])]);
+                found.warn([format!("{name} supports up to {most}: update it before the cluster goes to {}", hops[later])]);
             }
-            None => found.fine(format!("{name} goes up to {most}")),
+            None => found.fine(format!("{name} supports up to {most}")),
         }
     }
-    found.warn(facts.installed.unreadable().map(|why| format!("installed operators {why}")));
+    found.unread("installed operators", &facts.installed);
     if found.fine.is_empty() {
-        found.fine(format!("{} installed, none names a limit", facts.installed.all().len()));
+        found.fine(format!("{} installed, none with an upper limit", facts.installed.all().len()));
     }
     found.judge(
         "installed-operators",
-        "installed operators go along to each release",
-        "update the named operators (`oc get subscriptions -A`), those of a later hop between the hops",
+        "installed operators are compatible with each release",
+        "update these operators (`oc get subscriptions -A`); those for a later release, between the updates",
     )
 }
 
@@ -163,13 +164,12 @@ fn most(operator: &InstalledOperator) -> Option<String> {
 /// asks before the hop, so nothing blocks before.
 pub(super) fn credentials(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = Findings::default();
-    found.warn(facts.credentials.unreadable().map(|why| format!("cloud credentials {why}")));
+    found.unread("cloud credentials", &facts.credentials);
     if let Some(state) = facts.credentials.seen() {
-        found.fine(format!("mode {}", state.mode));
+        found.fine(format!("credentials mode {}", state.mode));
         if state.mode == CredentialsMode::Manual {
-            found.warn(
-                state.missing_secrets.iter().map(|secret| format!("the secret {secret} that an operator needs is missing")),
-            );
+            found
+                .warn(state.missing_secrets.iter().map(|secret| format!("secret {secret} is missing, and an operator needs it")));
             found.prepared(state, plan);
         }
     }
@@ -178,8 +178,8 @@ pub(super) fn credentials(facts: &Facts, plan: &Preflight) -> Check {
     }
     found.judge(
         "credentials",
-        "cloud credentials are prepared for each release",
-        "prepare them as docs/credentials.md says; the run asks before each hop that needs it",
+        "cloud credentials are ready for each release",
+        "prepare them as described in docs/credentials.md; the run asks before each update that needs it",
     )
 }
 
@@ -189,12 +189,12 @@ impl Findings {
         let minors: Vec<Minor> = plan.ways().into_iter().filter(|hop| *hop > state.at).collect();
         let Some(first) = minors.first() else { return };
         match state.upgradeable_to.as_deref().map(|to| (to, minor_in(to))) {
-            None => self.warn([format!("credentials are made by hand and not said to be prepared for {first}")]),
+            None => self.warn([format!("credentials are managed by hand and not marked as prepared for {first}")]),
             Some((to, None)) => {
-                self.warn([format!("the cluster ignores upgradeable-to {to:?}, which is no release; write it as {first}")]);
+                self.warn([format!("the cluster ignores upgradeable-to {to:?}, which is not a release; write it as {first}")]);
             }
             Some((to, Some(minor))) if minor < *first => {
-                self.warn([format!("credentials are prepared for {to}, the next hop is {first}")]);
+                self.warn([format!("credentials are prepared for {to}, but the next update goes to {first}")]);
             }
             Some((to, Some(_))) => self.fine(format!("prepared for {to}")),
         }
@@ -209,27 +209,27 @@ pub(super) fn images(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = Findings::default();
     for node in &facts.nodes {
         if let Some(pressure) = node.holds("DiskPressure") {
-            found.block([format!("node {} is short of disk: {}", node.name(), pressure.explanation())]);
+            found.block([format!("node {} has disk pressure: {}", node.name(), pressure.explanation())]);
         }
         let disk = node.status.allocatable.get("ephemeral-storage").and_then(crate::views::Quantity::milli);
         if let Some(bytes) = disk.map(|milli| milli / 1000).filter(|bytes| *bytes < DISK_GIBIBYTES << 30) {
-            found.warn([format!("node {} has {} GiB of disk for images and pods", node.name(), bytes >> 30)]);
+            found.warn([format!("node {} has only {} GiB of disk for images and pods", node.name(), bytes >> 30)]);
         }
     }
     for signed in facts.signed.all() {
         found.warn(signed.lacking.iter().map(|lack| format!("{}: {lack}", signed.release)));
     }
-    found.warn(facts.signed.unreadable().map(|why| format!("signatures and mirrors {why}")));
+    found.unread("signatures and mirrors", &facts.signed);
     if facts.nodes.len() == 1 {
-        found.fine("a single node: pull the release's images before the window, nothing else serves meanwhile");
+        found.fine("single node: pull the release's images before the window, because everything is down during the update");
     }
     found.fine(match facts.signed.all().len() {
-        0 if plan.releases.is_empty() || facts.signed.seen().is_none() => "no node is short of disk".to_owned(),
-        count => format!("no node is short of disk; signature and mirrors of {count} releases are there"),
+        0 if plan.releases.is_empty() || facts.signed.seen().is_none() => "all nodes have enough disk space".to_owned(),
+        count => format!("all nodes have enough disk space; releases with signature and mirrors: {count}"),
     });
     found.judge(
         "images",
         "nodes can fetch the new images",
-        "free disk on the named nodes (`oc adm prune`, larger disks); mirror what is lacking before any pool is paused",
+        "free disk space on these nodes; mirror what is missing before any pool is paused",
     )
 }

@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use windlass_engine::ActivityError;
 
-use super::AcceptedCheck;
+use super::{AcceptedCheck, Look};
 use crate::drain::PredictedDrain;
 
 /// What the checks said.
@@ -47,6 +47,8 @@ pub struct Check {
 pub enum CheckVerdict {
     /// Nothing stands in the way.
     Pass,
+    /// Nothing was found, but not everything could be checked.
+    NotChecked,
     /// A person should know.
     Warn,
     /// The update must not begin.
@@ -57,6 +59,7 @@ impl fmt::Display for CheckVerdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Pass => "pass",
+            Self::NotChecked => "not checked",
             Self::Warn => "warn",
             Self::Block => "block",
         })
@@ -69,9 +72,9 @@ impl PreflightReport {
         self.checks.iter().filter(|check| check.verdict == CheckVerdict::Block)
     }
 
-    /// The checks that a person should know of.
+    /// The checks that a person should know of: what warns, and what was not checked.
     pub fn warnings(&self) -> impl Iterator<Item = &Check> {
-        self.checks.iter().filter(|check| check.verdict == CheckVerdict::Warn)
+        self.checks.iter().filter(|check| matches!(check.verdict, CheckVerdict::Warn | CheckVerdict::NotChecked))
     }
 
     /// Refuses to go on while something blocks; one line that names each and what to do.
@@ -87,6 +90,9 @@ impl fmt::Display for Check {
         if let Some(accepted) = &self.accepted {
             return write!(f, "{accepted}: {}", self.evidence.join("; "));
         }
+        if self.verdict == CheckVerdict::NotChecked {
+            f.write_str("not checked: ")?;
+        }
         f.write_str(&self.evidence.join("; "))?;
         self.remedy.iter().try_for_each(|remedy| write!(f, "; {remedy}"))
     }
@@ -97,12 +103,14 @@ impl Check {
         Self { number: number.to_owned(), ..self }
     }
 
-    /// A check that could not see all it judges is no pass.
+    /// A check that could not read all it judges does not pass.
     pub(super) fn knowing(mut self, unread: &BTreeMap<&'static str, String>) -> Self {
         if let Some(why) = unread.get(self.id.as_str()) {
             if self.verdict == CheckVerdict::Pass {
-                (self.verdict, self.evidence) = (CheckVerdict::Warn, Vec::new());
-                self.remedy = Some("have what `windlass rbac eus-update` prints applied for this login".to_owned());
+                (self.verdict, self.evidence) = (CheckVerdict::NotChecked, Vec::new());
+            }
+            if self.verdict == CheckVerdict::NotChecked {
+                self.remedy = Some(GRANT.to_owned());
             }
             self.evidence.push(format!("could not be read: {why}"));
         }
@@ -110,12 +118,18 @@ impl Check {
     }
 }
 
+/// What helps a check that could not read what it judges.
+const GRANT: &str = "if a permission is missing, apply what `windlass rbac eus-update` prints, or ask an administrator to";
+
 /// What a check found, before it is judged.
 #[derive(Default)]
 pub(super) struct Findings {
     pub(super) blocking: Vec<String>,
     pub(super) worrying: Vec<String>,
+    pub(super) unchecked: Vec<String>,
     pub(super) fine: Vec<String>,
+    /// What to do about what was not checked.
+    to_check: Option<&'static str>,
 }
 
 /// How many findings of one grade a check shows; the others are counted.
@@ -132,6 +146,17 @@ impl Findings {
         self.worrying.extend(found);
     }
 
+    /// Something that could not be read, with the reason.
+    pub(super) fn unread<T>(&mut self, what: &str, read: &Look<T>) {
+        self.unchecked.extend(read.unreadable().map(|why| format!("{what} {why}")));
+    }
+
+    /// Something that nothing on the cluster tells, and what would.
+    pub(super) fn unknown(&mut self, what: impl Into<String>, to_check: &'static str) {
+        self.unchecked.push(what.into());
+        self.to_check.get_or_insert(to_check);
+    }
+
     /// What is shown when nothing else was found.
     pub(super) fn fine(&mut self, found: impl Into<String>) {
         self.fine.push(found.into());
@@ -139,16 +164,23 @@ impl Findings {
 
     /// The gravest findings decide, and only they and the next graver ones are shown.
     pub(super) fn judge(self, id: &str, title: &str, remedy: &str) -> Check {
-        let verdict = match (self.blocking.is_empty(), self.worrying.is_empty()) {
-            (false, _) => CheckVerdict::Block,
-            (true, false) => CheckVerdict::Warn,
-            (true, true) => CheckVerdict::Pass,
+        let verdict = match (self.blocking.is_empty(), self.worrying.is_empty(), self.unchecked.is_empty()) {
+            (false, _, _) => CheckVerdict::Block,
+            (true, false, _) => CheckVerdict::Warn,
+            (true, true, false) => CheckVerdict::NotChecked,
+            (true, true, true) => CheckVerdict::Pass,
         };
         let evidence = match verdict {
             CheckVerdict::Pass => self.fine,
-            CheckVerdict::Warn | CheckVerdict::Block => [shortened(self.blocking), shortened(self.worrying)].concat(),
+            CheckVerdict::NotChecked | CheckVerdict::Warn | CheckVerdict::Block => {
+                [self.blocking, self.worrying, self.unchecked].map(shortened).concat()
+            }
         };
-        let remedy = (verdict != CheckVerdict::Pass).then(|| remedy.to_owned());
+        let remedy = match verdict {
+            CheckVerdict::Pass => None,
+            CheckVerdict::NotChecked => Some(self.to_check.unwrap_or(GRANT).to_owned()),
+            CheckVerdict::Warn | CheckVerdict::Block => Some(remedy.to_owned()),
+        };
         Check { number: String::new(), id: id.to_owned(), title: title.to_owned(), verdict, evidence, remedy, accepted: None }
     }
 }

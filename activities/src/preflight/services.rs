@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Check, Facts, Findings, Preflight};
+use super::{Check, Facts, Findings, Preflight, count};
 use crate::views::{LabelSelector, Pod, Service, View as _};
 
 /// Namespaces of the platform; its own webhooks come back by themselves.
@@ -20,28 +20,31 @@ pub(super) fn webhooks(facts: &Facts, _: &Preflight) -> Check {
         judged += 1;
         let nodes: BTreeSet<&str> = answering.iter().filter_map(|pod| pod.spec.node_name.as_deref()).collect();
         let who = format!(
-            "webhook {} of {configuration} refuses everything while {}/{} is away",
+            "webhook {} of {configuration} blocks requests while service {}/{} is down",
             hook.name, service.namespace, service.name
         );
         match (answering.as_slice(), nodes.len()) {
-            ([], _) if hook.guards_drains() => found.block([format!("{who}, and nothing answers there")]),
-            ([], _) => found.warn([format!("{who}, and nothing answers there")]),
+            ([], _) if hook.guards_drains() => found.block([format!("{who}, and it has no ready pod")]),
+            ([], _) => found.warn([format!("{who}, and it has no ready pod")]),
             ([one], _) if facts.nodes.len() > 1 => {
-                found.warn([format!("{who}: only pod {} answers, {}", one.name(), on(&nodes))]);
+                found.warn([format!("{who}, and its only pod is {}, {}", one.name(), on(&nodes))]);
             }
             (several, 1) if facts.nodes.len() > 1 => {
-                found.warn([format!("{who}: all {} pods are {}", several.len(), on(&nodes))]);
+                found.warn([format!("{who}, and all its {} pods are {}", several.len(), on(&nodes))]);
             }
             _ => {}
         }
     }
-    found.warn(facts.webhooks.unreadable().map(|why| format!("webhooks {why}")));
-    found.warn(facts.services.unreadable().map(|why| format!("services {why}")));
-    found.fine(format!("{judged} that fail closed, each with pods on several nodes"));
+    found.unread("webhooks", &facts.webhooks);
+    found.unread("services", &facts.services);
+    found.fine(match judged {
+        0 => "no webhook outside the platform has failurePolicy Fail".to_owned(),
+        _ => format!("{} with failurePolicy Fail, each with pods on several nodes", count(judged, "webhook")),
+    });
     found.judge(
         "webhooks",
-        "webhooks that fail closed stay up while nodes reboot",
-        "have the owner add a replica and spread it, or set failurePolicy Ignore for the time of the update",
+        "webhooks with failurePolicy Fail stay up while nodes reboot",
+        "ask the owner to add a replica on another node, or to set failurePolicy Ignore during the update",
     )
 }
 
@@ -69,17 +72,17 @@ pub(super) fn single_replicas(facts: &Facts, _: &Preflight) -> Check {
     if facts.nodes.len() > 1 {
         let single = facts.replicas.all().iter().filter(|component| component.wished == 1);
         found.warn(
-            single.map(|one| format!("{}/{} has a single replica: it is away while its node drains", one.namespace, one.name)),
+            single.map(|one| format!("{}/{} has a single replica: it is down while its node drains", one.namespace, one.name)),
         );
     }
-    found.warn(facts.replicas.unreadable().map(|why| format!("replicas {why}")));
+    found.unread("replicas", &facts.replicas);
     found.fine(match facts.nodes.len() {
-        1 => "a single node: nothing has a second replica".to_owned(),
-        _ => format!("{} components of ingress, registry and monitoring, each with several", facts.replicas.all().len()),
+        1 => "single node: nothing has a second replica".to_owned(),
+        _ => format!("each of these workloads has several replicas: {}", facts.replicas.all().len()),
     });
     found.judge(
         "single-replicas",
         "ingress, registry and monitoring survive the drain of a node",
-        "give the named components a second replica, or tell their users when they are away",
+        "add a second replica, or announce the downtime",
     )
 }

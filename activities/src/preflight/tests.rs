@@ -42,12 +42,12 @@ fn budget(name: &str, allowed: i32, healthy: i32, desired: i32, expected: i32) -
     .unwrap()
 }
 
-/// Changes a healthy cluster and compares the one check that is then not `pass`.
+/// Changes a healthy cluster and compares the one check that then warns or blocks, besides the reminder of a backup.
 fn check(edit: impl FnOnce(&mut Facts), expect: &[&str]) {
     let mut facts = facts();
     edit(&mut facts);
     let report = judge(&facts, &Preflight::new("4.18".parse().unwrap(), 14));
-    let loud = report.checks.iter().filter(|check| check.verdict != CheckVerdict::Pass);
+    let loud = report.checks.iter().filter(|check| check.verdict > CheckVerdict::NotChecked && check.id != "backup");
     let shown: Vec<String> = loud.map(|check| format!("{} {}: {}", check.verdict, check.id, check.evidence.join("; "))).collect();
     assert_eq!(shown, expect);
     assert_eq!(report.refuse_blocked().is_err(), expect.iter().any(|line| line.starts_with("block")));
@@ -59,28 +59,40 @@ fn a_healthy_cluster_passes() {
 }
 
 #[test]
+fn what_nothing_tells_is_not_checked_and_never_passes() {
+    let report = judge(&facts(), &Preflight::new("4.18".parse().unwrap(), 14));
+    let open: Vec<String> = report.warnings().map(|check| format!("{} {}", check.verdict, check.id)).collect();
+    assert_eq!(open, ["not checked etcd", "warn backup", "not checked alerts", "not checked out-of-band"]);
+    let alerts = report.checks.iter().find(|check| check.id == "alerts").unwrap();
+    assert_eq!(
+        alerts.to_string(),
+        "alerts: not checked: no Prometheus is configured; add the cluster's Prometheus to a probes file (--probes FILE)"
+    );
+    assert_eq!(serde_json::to_value(alerts).unwrap()["verdict"], "not_checked");
+    assert!(report.refuse_blocked().is_ok());
+}
+
+#[test]
 fn each_fact_has_its_check() {
     check(|facts| facts.version.status.conditions[1].status = Status::True, &["block version: Progressing: no reason given"]);
     check(
         |facts| facts.version.status.history[0].state = crate::views::HistoryState::Partial,
-        &["block version: the update to 4.16.20 is not completed"],
+        &["block version: the update to 4.16.20 is not finished"],
     );
     check(
         |facts| facts.pools[1].spec.paused = true,
-        &["block pools: pool worker is paused already; its nodes may not be meant to reboot"],
+        &["block pools: pool worker is already paused; perhaps its nodes must not reboot"],
     );
     check(
         |facts| {
             facts.pools[1].spec.paused = true;
             facts.version.status.history[0].version = "4.17.9".to_owned();
         },
-        &[
-            "warn pools: pool worker is paused behind the control plane; the run keeps it paused and asks at the end, as for the others",
-        ],
+        &["warn pools: pool worker is paused behind the control plane"],
     );
     check(
         |facts| facts.pools[0].spec.paused = true,
-        &["block pools: pool master is paused: the control plane's update would never end; unpause it"],
+        &["block pools: pool master is paused: the control plane's update would never finish; unpause it"],
     );
     check(
         |facts| facts.pools[1].spec.configuration.name = "rendered-worker-r1".to_owned(),
@@ -92,9 +104,8 @@ fn each_fact_has_its_check() {
     );
     check(
         |facts| facts.nodes[4].spec.unschedulable = true,
-        &[
-            "warn cordons: node worker-1 is cordoned by somebody; pool worker may have 1 away and 1 are: its update will not begin",
-        ],
+        &["warn cordons: node worker-1 is cordoned by someone; pool worker allows 1 unavailable and has 1: its update won't \
+             start"],
     );
     check(
         |facts| facts.operators[1].status.conditions[0].status = Status::False,
@@ -129,13 +140,12 @@ fn certificates_must_outlast_the_pause() {
     check(|facts| facts.signers = vec![signer("2026-06-01T00:00:00Z")], &[]);
     check(
         |facts| facts.signers = vec![signer("2026-04-01T12:00:00Z")],
-        &["warn certificates: signer kube-apiserver-to-kubelet-signer ends in 31 days, on 2026-04-01"],
+        &["warn certificates: signer kube-apiserver-to-kubelet-signer expires in 31 days, on 2026-04-01"],
     );
     check(
         |facts| facts.signers = vec![signer("2026-03-20T12:00:00Z")],
-        &[
-            "block certificates: signer kube-apiserver-to-kubelet-signer ends in 19 days, on 2026-03-20; the pause may last 14 days",
-        ],
+        &["block certificates: signer kube-apiserver-to-kubelet-signer expires in 19 days, on 2026-03-20; pools may stay \
+             paused for 14 days"],
     );
 }
 
@@ -169,13 +179,13 @@ fn a_long_pause_needs_a_long_certificate_only_until_4_12() {
             expect,
         );
     };
-    pause("4.16.20", "2026-05-15T12:00:00Z", "pass: the first ends in 75 days, the pause may last 90 days");
+    pause("4.16.20", "2026-05-15T12:00:00Z", "pass: the first one expires in 75 days; pools may stay paused for 90 days");
     pause(
         "4.12.40",
         "2026-05-15T12:00:00Z",
-        "block: signer kube-apiserver-to-kubelet-signer ends in 75 days, on 2026-05-15; the pause may last 90 days",
+        "block: signer kube-apiserver-to-kubelet-signer expires in 75 days, on 2026-05-15; pools may stay paused for 90 days",
     );
-    pause("4.16.20", "2024-08-06T12:00:00Z", "block: signer kube-apiserver-to-kubelet-signer ended on 2024-08-06");
+    pause("4.16.20", "2024-08-06T12:00:00Z", "block: signer kube-apiserver-to-kubelet-signer expired on 2024-08-06");
 }
 
 #[test]
@@ -183,11 +193,11 @@ fn a_budget_that_never_allows_a_disruption_blocks_and_a_short_one_warns() {
     check(|facts| facts.budgets = vec![budget("cart", 1, 3, 2, 3)], &[]);
     check(
         |facts| facts.budgets = vec![budget("cart", 0, 1, 1, 1)],
-        &["block budgets: budget shop/cart never allows a disruption: 1 of 1 pods are healthy and 1 must be"],
+        &["block budgets: PDB shop/cart never allows an eviction: 1 of 1 pods are healthy and 1 must stay healthy"],
     );
     check(
         |facts| facts.budgets = vec![budget("cart", 0, 2, 2, 3)],
-        &["warn budgets: budget shop/cart allows no disruption now: 2 of 3 pods are healthy and 2 must be"],
+        &["warn budgets: PDB shop/cart allows no eviction right now: 2 of 3 pods are healthy and 2 must stay healthy"],
     );
     check(|facts| facts.budgets = vec![budget("cart", 0, 0, 0, 0)], &[]);
     check(
@@ -198,7 +208,7 @@ fn a_budget_that_never_allows_a_disruption_blocks_and_a_short_one_warns() {
                     .unwrap(),
             ];
         },
-        &["block budgets: budgets shop/a and shop/b are on the same pods: no eviction passes"],
+        &["block budgets: PDBs shop/a and shop/b cover the same pods, which therefore can't be evicted"],
     );
 }
 
@@ -215,8 +225,8 @@ fn an_api_is_named_if_it_goes_away_within_the_two_hops_and_is_used() {
     };
     let named = |minor: u64| {
         format!(
-            "warn removed-apis: flowschemas.v1beta3.flowcontrol.apiserver.k8s.io was used 9 times in a day by ci-robot and is \
-             gone in Kubernetes 1.{minor}"
+            "warn removed-apis: flowschemas.v1beta3.flowcontrol.apiserver.k8s.io was used 9 times in the last day by ci-robot \
+             and is removed in Kubernetes 1.{minor}"
         )
     };
     check(used("1.29", 9), &[]);
@@ -236,9 +246,12 @@ fn a_health_check_that_stays_paused_is_named() {
         }
     };
     check(health_check(json!({})), &[]);
-    check(health_check(json!({"cluster.x-k8s.io/paused": ""})), &["warn health-checks: workers is paused already and stays so"]);
+    check(
+        health_check(json!({"cluster.x-k8s.io/paused": ""})),
+        &["warn health-checks: machine health check workers is already paused and stays paused"],
+    );
     check(
         health_check(json!({"cluster.x-k8s.io/paused": "windlass/7"})),
-        &["warn health-checks: workers is still paused by run windlass/7"],
+        &["warn health-checks: machine health check workers is still paused by run windlass/7"],
     );
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use windlass_engine::Timestamp;
 
 use super::{Check, Facts, Findings, Preflight};
+use crate::estimate::span;
 
 /// What breaks after a change mostly breaks within a day.
 const FREEZE: Duration = Duration::from_secs(24 * 3600);
@@ -13,55 +14,44 @@ const FREEZE: Duration = Duration::from_secs(24 * 3600);
 pub(super) fn window(_: &Facts, plan: &Preflight) -> Check {
     let mut found = Findings::default();
     match (plan.window_seconds, &plan.longest_step) {
-        (None, _) => found.fine("there are no windows: steps begin when their turn comes"),
-        (Some(window), None) => found.fine(format!("the longest window lasts {}", span(window))),
+        (None, _) => found.fine("there are no maintenance windows: steps start as soon as they can"),
+        (Some(window), None) => found.fine(format!("the longest window is {}", span(window))),
         (Some(window), Some(step)) => {
-            let needed = format!("{} takes up to {}", step.name, span(step.p90_seconds));
+            let needed = format!("the step \"{}\" takes up to {}", step.name, span(step.p90_seconds));
             if step.p90_seconds > window {
-                found.block([format!("{needed}, the longest window lasts {}", span(window))]);
+                found.block([format!("{needed}, but the longest window is {}", span(window))]);
             } else if step.p90_seconds * 10 > window * 9 {
-                found.warn([format!("{needed}, hardly less than the longest window of {}", span(window))]);
+                found.warn([format!("{needed}, which barely fits the longest window of {}", span(window))]);
             } else {
-                found.fine(format!("{needed}, the longest window lasts {}", span(window)));
+                found.fine(format!("{needed}, the longest window is {}", span(window)));
             }
         }
     }
     found.judge(
         "window",
         "each step fits a maintenance window",
-        "widen the window, raise the pool's maxUnavailable, or split the pool into smaller ones",
+        "set how long updates take here (--expect-hop 4h, --expect-node 12m), use a longer window, or update some nodes first (--canary 25%)",
     )
-}
-
-fn span(seconds: u64) -> String {
-    let minutes = seconds.div_ceil(60);
-    match (minutes / 60, minutes % 60) {
-        (0, minutes) => format!("{minutes} min"),
-        (hours, 0) => format!("{hours} h"),
-        (hours, minutes) => format!("{hours} h {minutes} min"),
-    }
 }
 
 /// No blackout holds, and the last update is a day past: what it broke has shown by now.
 pub(super) fn freeze(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = Findings::default();
-    found.warn(
-        plan.blackout.iter().map(|blackout| format!("the calendar has a blackout: {blackout}; steps wait until it is over")),
-    );
+    found.warn(plan.blackout.iter().map(|blackout| format!("a blackout is in effect: {blackout}; steps wait until it is over")));
     let last = facts.version.status.history.first();
     let ended = last.and_then(|entry| Some((entry, entry.completion_time.or(entry.started_time)?)));
     match ended.map(|(entry, at)| (entry, facts.now.since(Timestamp::from(at)))) {
         Some((entry, since)) if since < FREEZE => {
-            found.warn([format!("the update to {} ended {} ago", entry.version, span(since.as_secs()))]);
+            found.warn([format!("the update to {} finished {} ago", entry.version, span(since.as_secs()))]);
         }
         Some((entry, since)) => {
-            found.fine(format!("the update to {} ended {} days ago", entry.version, since.as_secs() / (24 * 3600)));
+            found.fine(format!("the update to {} finished {} days ago", entry.version, since.as_secs() / (24 * 3600)));
         }
-        None => found.fine("no update has ended yet"),
+        None => found.fine("no update has finished yet"),
     }
-    found.judge(
-        "freeze",
-        "the last change has settled",
-        "let the last change stand for a day before the next, and begin after the blackout",
-    )
+    let advice = match &plan.blackout {
+        Some(_) => "leave a day between two updates, and start after the blackout",
+        None => "leave a day between two updates",
+    };
+    found.judge("freeze", "the last update is at least a day old", advice)
 }

@@ -24,16 +24,16 @@ pub(super) fn upgradeable(facts: &Facts, plan: &Preflight) -> Check {
     let sum = facts.version.condition("Upgradeable").filter(|one| one.status == Status::False);
     if plan.releases.iter().any(|release| !release.is_named()) {
         // A release that only a digest names is taken for one of the present minor; the cluster knows better.
-        found.warn(sum.map(|sum| format!("refused if the release is of another minor ({}): {}", sum.reason, sum.explanation())));
+        found.warn(sum.map(|sum| format!("rejected if this is another minor release ({}): {}", sum.reason, sum.explanation())));
     } else if plan.leaves_minor(facts) {
         found.objections(facts, sum);
     } else {
-        found.fine.extend(sum.map(|sum| format!("{} only concerns minor releases", sum.reason)));
+        found.fine.extend(sum.map(|sum| format!("{} only affects minor releases", sum.reason)));
     }
     if found.fine.is_empty() {
-        found.fine("no objection");
+        found.fine("no operator objects");
     }
-    found.judge("upgradeable", "the cluster accepts the releases on the way", "remove what the message names, then plan again")
+    found.judge("upgradeable", "the cluster accepts the releases on the path", "fix what the message names")
 }
 
 impl Findings {
@@ -41,7 +41,7 @@ impl Findings {
         let objecting = |operator: &ClusterOperator| {
             let objection = operator.condition("Upgradeable").filter(|one| one.status == Status::False)?;
             let name = operator.name().to_owned();
-            let text = format!("operator {name} objects ({}): {}", objection.reason, objection.explanation());
+            let text = format!("operator {name} is not upgradeable ({}): {}", objection.reason, objection.explanation());
             Some((name == CREDENTIALS && objection.reason == UNPREPARED, text))
         };
         let (asked, refusing): (Vec<_>, Vec<_>) =
@@ -52,11 +52,11 @@ impl Findings {
         self.warn(asked.into_iter().map(|(_, text)| text));
         let Some(sum) = sum else { return };
         if missing > 0 {
-            self.warn([format!("acknowledgements that are missing: {missing}; the run asks for them before the hop")]);
+            self.warn([format!("acknowledgements missing: {missing}; the run asks for them before the update")]);
         }
         let text = format!("{}: {}", sum.reason, sum.explanation());
         match sum.reason.as_str() {
-            reason if PASSING.contains(&reason) => self.warn([format!("{text}; this goes by itself within minutes")]),
+            reason if PASSING.contains(&reason) => self.warn([format!("{text}; this clears by itself within minutes")]),
             _ if explained => {}
             reason if IN_THE_RUN.contains(&reason) => self.warn([sum.explanation().to_owned()]),
             _ => self.block([text]),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Check, Facts, Findings, Preflight};
+use super::{Check, Facts, Findings, Preflight, count};
 use crate::drain::{Allowance, Budgets};
 use crate::release::Minor;
 use crate::views::{Budget, View as _};
@@ -16,12 +16,12 @@ pub(super) fn budgets(facts: &Facts, _: &Preflight) -> Check {
     if facts.are_drained() {
         found.budgets(facts);
     } else {
-        found.fine("a single node is not drained");
+        found.fine("a single node reboots without a drain");
     }
     found.judge(
         "budgets",
-        "disruption budgets let nodes drain",
-        "have the owner add a replica or loosen the budget for the time of the update",
+        "PodDisruptionBudgets let nodes drain",
+        "ask the owner to add a replica, or to relax the PDB during the update",
     )
 }
 
@@ -31,20 +31,20 @@ impl Findings {
         for budget in &facts.budgets {
             let (name, status) = (full_name(budget), &budget.status);
             let (healthy, all, desired) = (status.current_healthy, status.expected_pods, status.desired_healthy);
-            let counts = format!("{healthy} of {all} pods are healthy and {desired} must be");
+            let counts = format!("{healthy} of {all} pods are healthy and {desired} must stay healthy");
             match budgets.judge(budget) {
                 Allowance::Allowed => {}
-                Allowance::NotNow => self.warn([format!("budget {name} allows no disruption now: {counts}")]),
-                Allowance::Never => self.block([format!("budget {name} never allows a disruption: {counts}")]),
-                Allowance::Failed(why) => self.block([format!("budget {name} allows no disruption: SyncFailed: {why}")]),
+                Allowance::NotNow => self.warn([format!("PDB {name} allows no eviction right now: {counts}")]),
+                Allowance::Never => self.block([format!("PDB {name} never allows an eviction: {counts}")]),
+                Allowance::Failed(why) => self.block([format!("PDB {name} allows no eviction: SyncFailed: {why}")]),
             }
         }
         let evicted = facts.pods.iter().filter(|pod| pod.must_be_evicted()).map(|pod| budgets.on(pod));
         let crowded = evicted.filter(|budgets| budgets.len() > 1);
         let names: BTreeSet<String> =
             crowded.map(|budgets| budgets.into_iter().map(full_name).collect::<Vec<_>>().join(" and ")).collect();
-        self.block(names.into_iter().map(|names| format!("budgets {names} are on the same pods: no eviction passes")));
-        self.fine(format!("{} budgets, each allows a disruption", facts.budgets.len()));
+        self.block(names.into_iter().map(|names| format!("PDBs {names} cover the same pods, which therefore can't be evicted")));
+        self.fine(format!("{}, each allows an eviction", count(facts.budgets.len(), "PDB")));
     }
 }
 
@@ -62,12 +62,14 @@ pub(super) fn removed_apis(facts: &Facts, plan: &Preflight) -> Check {
         let users: Vec<&str> = api.users().into_iter().take(NAMED_USERS).collect();
         let by = if users.is_empty() { String::new() } else { format!(" by {}", users.join(", ")) };
         let count = api.status.request_count;
-        found.worrying.push(format!("{} was used {count} times in a day{by} and is gone in Kubernetes 1.{minor}", api.name()));
+        found
+            .worrying
+            .push(format!("{} was used {count} times in the last day{by} and is removed in Kubernetes 1.{minor}", api.name()));
     }
-    found.fine.push(format!("none of those removed up to Kubernetes 1.{to} was used in the last day"));
+    found.fine.push(format!("no API that is removed up to Kubernetes 1.{to} was used in the last day"));
     found.judge(
         "removed-apis",
-        "no API is used that the update removes",
-        "have the named clients moved to the newer version of the API before that hop",
+        "no API in use is removed by the update",
+        "have these clients use the newer API version before that update",
     )
 }

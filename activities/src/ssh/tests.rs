@@ -52,7 +52,7 @@ async fn an_act_whose_end_was_not_heard_is_unknown() {
     assert_eq!(error(Purpose::Act).await.kind, FailureKind::Unknown);
     let look = error(Purpose::Look).await;
     assert_eq!(look.kind, FailureKind::Transient);
-    assert!(look.message.contains("Permission denied (publickey).; `ssh root@10.0.0.1` must get in"), "{look}");
+    assert!(look.message.contains("Permission denied (publickey).; `ssh root@10.0.0.1` must log in"), "{look}");
     let absent = Ssh { program: None, ..Ssh::new(&cluster, "10.0.0.1".parse().unwrap(), "root").unwrap() };
     assert_eq!(absent.command(&["ls"], Purpose::Look).await.unwrap_err().code, "no-ssh");
 }

@@ -62,7 +62,7 @@ fn newest(from: &Release, market: &Market, offers: Vec<Offer>, accepted: &[Strin
     let mut choice = settle(from, offers[chosen].clone(), &[])?;
     choice.notes.extend(offers[..chosen].iter().map(|offer| {
         let open: Vec<&str> = offer.risks.iter().filter(|risk| risk.blocks()).map(|risk| risk.name.as_str()).collect();
-        format!("{} is newer, but carries risks that were not accepted ({})", offer.release.version, open.join(", "))
+        format!("{} is newer, but has risks that were not accepted ({})", offer.release.version, open.join(", "))
     }));
     Ok(choice)
 }
@@ -92,7 +92,8 @@ fn by_digest(
     refuse_unknown_risks(accepted, [].into_iter(), asked.digest())?;
     let why = market.unread.as_deref().map_or_else(|| format!("it is not in {}", market.source), str::to_owned);
     let note = format!(
-        "the version of {} is not known ({why}): the cluster itself checks signature, version and direction when it takes the image",
+        "the version of {} is unknown ({why}): the cluster itself checks signature, version and direction when it accepts the \
+         image",
         asked.digest()
     );
     Ok(Choice { release: asked, risks: Vec::new(), notes: vec![note] })
@@ -107,7 +108,7 @@ fn settle(from: &Release, offer: Offer, accepted: &[String]) -> Result<Choice, A
         let told: Vec<String> = open.iter().map(ToString::to_string).collect();
         let flags: Vec<String> = open.iter().map(|risk| format!("--accept-risk {}", risk.name)).collect();
         let message = format!(
-            "{} carries risks that were not accepted:\n{}\nchoose another release, or accept them by name: {}",
+            "{} has risks that were not accepted:\n{}\nchoose another release, or accept them by name: {}",
             release.version,
             told.join("\n"),
             flags.join(" ")
@@ -117,7 +118,7 @@ fn settle(from: &Release, offer: Offer, accepted: &[String]) -> Result<Choice, A
     let mut notes = Vec::new();
     let (here, there) = (Minor::of(&from.version), Minor::of(&release.version));
     if here != there {
-        notes.push(format!("this is a minor update, {here} to {there}: it can't be taken back"));
+        notes.push(format!("this is a minor update, {here} to {there}: it can't be rolled back"));
     }
     let overruled = risks.iter().filter(|risk| risk.accepted && risk.state != crate::views::Status::True);
     notes.extend(overruled.map(|risk| format!("accepted by name: {risk}")));
@@ -130,12 +131,12 @@ fn refuse_direction(from: &Release, to: &Version) -> Result<(), ActivityError> {
         return Err(already_there(from));
     }
     if *to < from.version {
-        let message = format!("{to} is older than {}, and clusters can't be taken back; choose a newer release", from.version);
+        let message = format!("{to} is older than {}, and clusters can't be downgraded; choose a newer release", from.version);
         return Err(ActivityError::permanent("downgrade", message));
     }
     if there > here.next() {
         let message = format!(
-            "{to} is more than one minor release beyond {}; go to {} first, or use eus-update for two",
+            "{to} is more than one minor release above {}; update to {} first, or use eus-update for two",
             from.version,
             here.next()
         );
@@ -145,11 +146,11 @@ fn refuse_direction(from: &Release, to: &Version) -> Result<(), ActivityError> {
 }
 
 fn already_there(from: &Release) -> ActivityError {
-    ActivityError::permanent("already-there", format!("the cluster is at {} already; nothing is to be done", from.title()))
+    ActivityError::permanent("already-there", format!("the cluster is already at {}; there is nothing to do", from.title()))
 }
 
 fn no_list(market: &Market) -> ActivityError {
-    let message = format!("no list of updates could be read: {}, or name the release by digest with --to-image", market.refusal);
+    let message = format!("no list of updates could be read: {}, or give the release by digest with --to-image", market.refusal);
     ActivityError::permanent("no-list", message)
 }
 
@@ -159,8 +160,12 @@ fn not_offered(from: &Release, asked: &str, version: Option<&Version>, market: &
     }
     let close = close_ones(market, version);
     let known = market.unreachable.iter().any(|release| Some(&release.version) == version);
-    let known = if known { "; it is in the channel, and no edge leads to it from there" } else { "" };
-    let message = format!("{asked} is not offered from {} by {}{known} (offered: {close})", from.title(), market.source);
+    let known = if known { "; it is in the channel, but there is no update path to it" } else { "" };
+    let message = format!(
+        "{asked} is not offered from {} by {}{known} (offered: {close}); choose one of these",
+        from.title(),
+        market.source
+    );
     ActivityError::permanent("not-offered", message)
 }
 
@@ -190,7 +195,7 @@ fn refuse_unknown_risks<'a>(accepted: &[String], known: impl Iterator<Item = &'a
     let known: std::collections::BTreeSet<&str> = known.map(|risk| risk.name.as_str()).collect();
     let Some(unknown) = accepted.iter().find(|name| !known.contains(name.as_str())) else { return Ok(()) };
     let known = if known.is_empty() { "none".to_owned() } else { known.into_iter().collect::<Vec<_>>().join(", ") };
-    let message = format!("there is no risk {unknown:?} on {who} (risks: {known}); correct or drop that acceptance");
+    let message = format!("there is no risk {unknown:?} for {who} (risks: {known}); correct or remove that --accept-risk");
     Err(ActivityError::permanent("unknown-risk", message))
 }
 

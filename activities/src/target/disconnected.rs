@@ -48,13 +48,13 @@ impl Activity for CheckDisconnected {
     type Output = Disconnected;
 
     fn summary(&self) -> String {
-        format!("look for the signature and the mirrors of {}", self.release.title())
+        format!("check the signature and the mirrors of {}", self.release.title())
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Disconnected, ActivityError> {
         let digest = self.release.digest().strip_prefix("sha256:").map(str::to_owned);
         let Some(digest) = digest else {
-            let message = format!("{} is not named by digest; name it as REPOSITORY@sha256:…", self.release.image);
+            let message = format!("{} is not given by digest; write it as REPOSITORY@sha256:…", self.release.image);
             return Err(ActivityError::permanent("not-a-digest", message));
         };
         let signature: Option<ConfigMap> = cx.world().get_metadata(Some(SIGNATURES), &signature_name(&digest)).await?;
@@ -77,14 +77,14 @@ fn judge(release: &Release, digest: &str, signature: Option<&ConfigMap>, mirrors
     match signature {
         Some(map) if map.has_label(LABEL) => found.evidence.push(format!("signature {SIGNATURES}/{name} is there")),
         Some(_) => found.findings.push(DisconnectedFinding {
-            what: format!("the signature {SIGNATURES}/{name} lacks the label {LABEL} and is not looked at"),
+            what: format!("the signature {SIGNATURES}/{name} lacks the label {LABEL}, so the cluster ignores it"),
             remedy: format!("oc -n {SIGNATURES} label configmap {name} {LABEL}="),
         }),
         None => found.findings.push(DisconnectedFinding {
             what: format!("no signature for sha256:{digest} is on the cluster, so it can't be verified"),
             remedy: format!(
-                "create ConfigMap {name} in {SIGNATURES} with the label {LABEL}: the mirroring wrote it to a file \
-                 (signature-sha256-….json), `oc apply -f FILE`"
+                "create ConfigMap {name} in {SIGNATURES} with the label {LABEL}: the mirroring tool wrote it to a file \
+                 (signature-sha256-….json), run `oc apply -f FILE`"
             ),
         }),
     }
@@ -136,7 +136,7 @@ mod tests {
         let unsigned = format!("no signature for sha256:{digest} is on the cluster, so it can't be verified");
         let unlabelled = format!(
             "the signature openshift-config-managed/sha256-{digest} lacks the label \
-             release.openshift.io/verification-signatures and is not looked at"
+             release.openshift.io/verification-signatures, so the cluster ignores it"
         );
         check(Some(true), &whole, &[]);
         check(None, &whole, &[&unsigned]);

@@ -14,7 +14,7 @@ pub use disconnected::{CheckDisconnected, Disconnected, DisconnectedFinding};
 pub(crate) use offers::follows;
 pub use resolve::{ResolveTarget, Risk, Target, Wanted};
 pub use risks::{CheckRisks, RisksChecked};
-pub use upstream::{SetUpstream, UpstreamSet};
+pub use upstream::{SetUpstream, UpstreamSet, check_address};
 
 use std::sync::Arc;
 

@@ -46,7 +46,7 @@ pub(super) async fn read(
         return Ok(Market { offers: of_cluster(version), source: OWN_LIST.to_owned(), ..Market::default() });
     }
     let Some(channel) = channel else {
-        let why = "the cluster follows no channel";
+        let why = "the cluster has no channel set";
         return Ok(unread(why, format!("{why}; set one with `oc adm upgrade channel`")));
     };
     let nodes: Vec<Node> = cluster.list(&Query::default()).await?;

@@ -10,10 +10,11 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::choose::choose;
 use super::offers;
 use crate::channel::refuse_unoffered;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Query};
 use crate::ids::Channel;
-use crate::release::{Release, present};
-use crate::views::{ClusterVersion, Status};
+use crate::pool::PoolState;
+use crate::release::{OWN_LIST, Release, present};
+use crate::views::{ClusterVersion, MachineConfigPool, Status};
 
 /// How a person names the release to update to.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -39,7 +40,7 @@ impl FromStr for Wanted {
             return check_pullspec(text).map(|()| Self::Digest(text.to_owned()));
         }
         let hint = "write newest, a version such as 4.17.9, or an image by digest such as registry.example.com/ocp@sha256:…";
-        text.parse().map(Self::Version).map_err(|error| format!("{text:?} names no release ({error}); {hint}"))
+        text.parse().map(Self::Version).map_err(|error| format!("{text:?} is not a release ({error}); {hint}"))
     }
 }
 
@@ -60,8 +61,8 @@ pub(super) fn check_pullspec(image: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "{image:?} does not name an image by digest; write REPOSITORY@sha256: and 64 hexadecimal digits, \
-         `oc adm release info IMAGE -o jsonpath={{.digest}}` tells them"
+        "{image:?} is not an image with a digest; write REPOSITORY@sha256: and 64 hexadecimal digits, which `oc adm release \
+         info IMAGE -o jsonpath={{.digest}}` prints"
     ))
 }
 
@@ -131,7 +132,7 @@ impl fmt::Display for Risk {
         let state = match self.state {
             Status::True => "does not concern this cluster",
             Status::False => "concerns this cluster",
-            Status::Unknown => "could not be judged",
+            Status::Unknown => "could not be evaluated",
         };
         write!(f, "{} ({state}): {}", self.name, self.message.trim())?;
         if self.url.is_empty() { Ok(()) } else { write!(f, " {}", self.url) }
@@ -160,7 +161,12 @@ impl Activity for ResolveTarget {
             refuse_unoffered(&version, channel)?;
         }
         let market = offers::read(cx.world(), &version, &from, channel.as_ref(), self.upstream.as_deref(), &self.graphs).await?;
-        let mut choice = choose(&from, &self.wanted, &market, &self.accept_risks)?;
+        let mut choice = match choose(&from, &self.wanted, &market, &self.accept_risks) {
+            Err(error) if NOTHING_NEW.contains(&error.code.as_str()) && pools_wait(cx.world()).await? => {
+                return Ok(only_pools(from));
+            }
+            choice => choice?,
+        };
         choice.notes.extend(under_way(&version));
         Ok(Target {
             from,
@@ -174,11 +180,34 @@ impl Activity for ResolveTarget {
     }
 }
 
+/// The refusals that say that the control plane is where it is to go.
+const NOTHING_NEW: [&str; 2] = ["already-there", "no-update"];
+
+/// Whether an update was stopped before every pool was unpaused.
+async fn pools_wait(cluster: &Cluster) -> Result<bool, ActivityError> {
+    let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
+    Ok(pools.iter().any(|pool| PoolState::of(pool).waits_for_update()))
+}
+
+/// The control plane has the release, and pools wait for it.
+fn only_pools(from: Release) -> Target {
+    let note = format!("the control plane is at {} already: only the pools that are still paused are updated", from.title());
+    Target {
+        release: from.clone(),
+        from,
+        channel: None,
+        risks: Vec::new(),
+        source: OWN_LIST.to_owned(),
+        notes: vec![note],
+        disconnected: false,
+    }
+}
+
 /// An update that has not ended yet: the offers are those of its target, not of the release before it.
 fn under_way(version: &ClusterVersion) -> Option<String> {
     let head = version.status.history.first()?;
     let open = head.state == crate::views::HistoryState::Partial;
-    open.then(|| format!("an update to {} is under way and has not completed", head.version))
+    open.then(|| format!("an update to {} is in progress", head.version))
 }
 
 #[cfg(test)]
@@ -197,12 +226,9 @@ mod tests {
         check("4.17.9", Ok(Wanted::Version("4.17.9".parse().unwrap())));
         let image = format!("registry.example.com:5000/ocp/release@sha256:{digest}");
         check(&image, Ok(Wanted::Digest(image.clone())));
-        check("4.17", Err("\"4.17\" names no release ("));
-        check(
-            "quay.example.com/r:4.17.9",
-            Err("\"quay.example.com/r:4.17.9\" does not name an image by digest; write REPOSITORY@"),
-        );
-        check("r@sha256:abc", Err("\"r@sha256:abc\" does not name an image by digest"));
+        check("4.17", Err("\"4.17\" is not a release ("));
+        check("quay.example.com/r:4.17.9", Err("\"quay.example.com/r:4.17.9\" is not an image with a digest; write REPOSITORY@"));
+        check("r@sha256:abc", Err("\"r@sha256:abc\" is not an image with a digest"));
         check(&format!("@sha256:{digest}"), Err("\"@sha256:a1"));
     }
 

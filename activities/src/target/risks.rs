@@ -36,7 +36,7 @@ impl Activity for CheckRisks {
     type Output = RisksChecked;
 
     fn summary(&self) -> String {
-        format!("look once more at the risks of {}", self.release.title())
+        format!("check the risks of {} again", self.release.title())
     }
 
     fn assumed(&self) -> Option<RisksChecked> {
@@ -53,15 +53,15 @@ impl CheckRisks {
         let title = self.release.title();
         let seen = |evidence: String| Ok(RisksChecked { risks: Vec::new(), evidence });
         if version.status.desired.image == self.release.image {
-            return seen(format!("the cluster works towards {title} already"));
+            return seen(format!("the cluster is already updating to {title}"));
         }
         if !self.release.is_named() {
-            return seen(format!("{title} is in no list of updates: nothing is known of its risks"));
+            return seen(format!("{title} is not in any list of updates: its risks are unknown"));
         }
         if !version.has_retrieved_updates() || !version.is_observed() {
             let why = version.condition("RetrievedUpdates").filter(|retrieved| retrieved.status == Status::False);
             let why = why.map_or("not retrieved yet", |retrieved| retrieved.explanation());
-            let message = format!("whether {title} is still offered is not known: {why}");
+            let message = format!("can't tell whether {title} is still offered: {why}");
             return Err(ActivityError::transient("updates-unknown", message));
         }
         let offers = of_cluster(version);
@@ -77,7 +77,7 @@ impl CheckRisks {
         let open: Vec<String> = risks.iter().filter(|risk| risk.blocks()).map(ToString::to_string).collect();
         if !open.is_empty() {
             let message =
-                format!("{title} carries a risk that nobody accepted: {}; accept it by name in a new plan", open.join("; "));
+                format!("{title} has a risk that was not accepted: {}; accept it by name in a new plan", open.join("; "));
             return Err(ActivityError::permanent("new-risk", message));
         }
         let evidence = match risks.len() {
@@ -123,7 +123,8 @@ mod tests {
             &["Other"],
             Err((
                 "new-risk",
-                "4.17.9 carries a risk that nobody accepted: SlowBoot (concerns this cluster): Slow.; accept it by name in a new plan",
+                "4.17.9 has a risk that was not accepted: SlowBoot (concerns this cluster): Slow.; accept it by name in a new \
+                 plan",
             )),
         );
         check(
@@ -131,7 +132,8 @@ mod tests {
             &[],
             Err((
                 "new-risk",
-                "4.17.9 carries a risk that nobody accepted: SlowBoot (could not be judged): Slow.; accept it by name in a new plan",
+                "4.17.9 has a risk that was not accepted: SlowBoot (could not be evaluated): Slow.; accept it by name in a new \
+                 plan",
             )),
         );
         check(
@@ -142,16 +144,16 @@ mod tests {
                 "4.17.9 is no longer offered from 4.16.20 in channel stable-4.16: the edge was withdrawn since the plan; plan again",
             )),
         );
-        let unknown = Err(("updates-unknown", "whether 4.17.9 is still offered is not known: not retrieved yet"));
+        let unknown = Err(("updates-unknown", "can't tell whether 4.17.9 is still offered: not retrieved yet"));
         check(&|version| version.status.conditions.retain(|condition| condition.kind != "RetrievedUpdates"), &[], unknown);
         let begun = |version: &mut ClusterVersion| version.status.desired.image = release("4.17.9").image;
-        check(&begun, &[], Ok("the cluster works towards 4.17.9 already"));
+        check(&begun, &[], Ok("the cluster is already updating to 4.17.9"));
     }
 
     #[test]
     fn of_an_image_without_a_version_nothing_is_asked() {
         let snapshot = healthy();
         let check = CheckRisks { release: Release::unnamed("r@sha256:aa"), accepted: Vec::new() };
-        assert!(check.judge(snapshot.version().unwrap()).unwrap().evidence.contains("in no list of updates"));
+        assert!(check.judge(snapshot.version().unwrap()).unwrap().evidence.contains("not in any list of updates"));
     }
 }

@@ -69,7 +69,7 @@ impl SetUpstream {
         }
         if now != self.seen.as_deref() {
             let message = format!(
-                "somebody else changed the update server: spec.upstream named {}, now it names {}; find out who, then plan again",
+                "someone else changed the update server: spec.upstream was {}, now it is {}; find out who, then plan again",
                 shown(self.seen.as_deref()),
                 shown(now)
             );
@@ -84,14 +84,17 @@ fn shown(url: Option<&str>) -> &str {
     url.unwrap_or("the vendor's own service")
 }
 
-/// Credentials in an address would end up in the cluster's spec, in the journal and in logs.
-fn check_address(url: &str) -> Result<(), ActivityError> {
+/// Refuses what is not the address of an update server. Credentials in it would end up in the cluster's spec, in the journal and in logs.
+///
+/// # Errors
+/// What is wrong with it, and how it is written.
+pub fn check_address(url: &str) -> Result<(), ActivityError> {
     let refuse = |why: &str| Err(ActivityError::permanent("bad-upstream", format!("the update server's address {why}")));
     let Ok(parsed) = url.parse::<http::Uri>() else {
-        return refuse("is none; write it as https://HOST/PATH");
+        return refuse("is not valid; write it as https://HOST/PATH");
     };
     match (parsed.scheme_str(), parsed.authority()) {
-        (_, Some(authority)) if authority.as_str().contains('@') => refuse("holds a user or password; name it without"),
+        (_, Some(authority)) if authority.as_str().contains('@') => refuse("contains a user or password; leave them out"),
         (Some("http" | "https"), Some(_)) => Ok(()),
         _ => refuse("has no scheme or host; write it as https://HOST/PATH"),
     }
@@ -117,14 +120,14 @@ mod tests {
         check(Some(ours), Some(ours), None, Ok(None));
         check(Some(ours), None, Some(ours), patch(None));
         check(None, None, Some(ours), Ok(None));
-        let other = "somebody else changed the update server: spec.upstream named the vendor's own service, now it names \
+        let other = "someone else changed the update server: spec.upstream was the vendor's own service, now it is \
                      https://other.example.com/; find out who, then plan again";
         check(Some("https://other.example.com/"), Some(ours), None, Err(other));
         check(
             None,
             Some("https://me:secret@osus.example.com/"),
             None,
-            Err("the update server's address holds a user or password; name it without"),
+            Err("the update server's address contains a user or password; leave them out"),
         );
         check(
             None,

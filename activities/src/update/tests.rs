@@ -111,8 +111,8 @@ fn a_request_left_lying_for_five_minutes_is_refused() {
         5,
         &snapshot,
         Some(
-            "the cluster did not take up the update to 4.17.9 within 5 min and stays at 4.16.20; \
-             look at the cluster-version operator's log, then retry",
+            "the cluster did not start the update to 4.17.9 within 5 min and is still at 4.16.20; \
+             check `oc -n openshift-cluster-version logs deployment/cluster-version-operator`, then retry",
         ),
     );
     // The cluster gives a reason: that is said, and what may pass gets the time for it.
@@ -132,7 +132,7 @@ fn a_request_left_lying_for_five_minutes_is_refused() {
     check(
         15,
         &away,
-        Some("the cluster refuses the update to 4.17.9 (RetrievePayload): deadline exceeded; remove the cause, then retry"),
+        Some("the cluster refuses the update to 4.17.9 (RetrievePayload): deadline exceeded; fix the cause, then retry"),
     );
     check(59, &refused("PreconditionChecks", backup), None);
     version(&mut snapshot, |version| version.status.desired.image = release("4.17.9").image);

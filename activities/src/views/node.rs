@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 use windlass_engine::Timestamp;
 
-use super::{Condition, Quantity, View as _, view};
+use super::{Condition, Conditions as _, Quantity, Status, View as _, view};
 use crate::ids::ServerId;
 
 /// A machine of the cluster, as its kubelet and the machine-config daemon report it.
@@ -21,6 +21,9 @@ pub struct Node {
     /// What is.
     #[serde(deserialize_with = "super::nullable")]
     pub status: NodeStatus,
+    /// The configuration of a node at which nothing goes on; see [`Node::settle`].
+    #[serde(skip)]
+    at_rest: Option<String>,
 }
 view!(Node, Cluster, "", "v1", "Node", "nodes");
 
@@ -100,14 +103,30 @@ pub struct NodeInfo {
 const MCO: &str = "machineconfiguration.openshift.io/";
 
 impl Node {
+    /// Notes whether anything goes on at the node, so that a wait on a large cluster need not read every node for each change of one.
+    /// Only for an object that nobody changes any more.
+    pub(crate) fn settle(&mut self) {
+        self.at_rest = None;
+        let ready = self.says("Ready") == Status::True && self.metadata.deletion_timestamp.is_none();
+        let free = !self.spec.unschedulable && !self.has_open_drain_wish() && !self.is_windows();
+        let config = self.desired_config();
+        let done = self.config_state() == "Done" && self.current_config() == config;
+        self.at_rest = (ready && free && done).then(|| config.to_owned());
+    }
+
+    /// Whether the node is known to be ready, schedulable and settled on its configuration. No means that it has to be looked at.
+    pub(crate) fn is_at_rest(&self) -> bool {
+        self.at_rest.is_some()
+    }
+
     /// The rendered configuration that the node has.
     pub fn current_config(&self) -> &str {
-        self.mco("currentConfig")
+        self.at_rest.as_deref().unwrap_or_else(|| self.mco("currentConfig"))
     }
 
     /// The rendered configuration that the node is told to take.
     pub fn desired_config(&self) -> &str {
-        self.mco("desiredConfig")
+        self.at_rest.as_deref().unwrap_or_else(|| self.mco("desiredConfig"))
     }
 
     /// The server that it is, on OpenStack: `openstack:///ID`, or `openstack://REGION/ID` where the cloud has several.
@@ -133,6 +152,9 @@ impl Node {
 
     /// Whether a drain was asked for and has not ended.
     pub fn is_draining(&self) -> bool {
+        if self.is_at_rest() {
+            return false;
+        }
         let wished = self.mco("desiredDrain");
         wished.starts_with("drain-") && wished != self.mco("lastAppliedDrain")
     }

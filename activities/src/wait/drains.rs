@@ -31,13 +31,13 @@ struct Look {
     since: Timestamp,
     next: Timestamp,
     pause: Duration,
-    found: Option<Reason>,
+    found: Vec<Reason>,
     held: Option<HeldPods>,
 }
 
 impl Look {
     fn new(since: Timestamp, now: Timestamp) -> Self {
-        Self { since, next: since.plus(FIRST_LOOK).max(now), pause: FIRST_LOOK, found: None, held: None }
+        Self { since, next: since.plus(FIRST_LOOK).max(now), pause: FIRST_LOOK, found: Vec::new(), held: None }
     }
 
     /// Takes in what was found; the next look is twice as far, or when a pod is about to be stuck.
@@ -47,7 +47,7 @@ impl Look {
             self.next = self.next.min(again);
         }
         self.pause = (self.pause * 2).min(LONGEST_PAUSE);
-        (self.found, self.held) = (found.reason, found.held);
+        (self.found, self.held) = (found.reasons, found.held);
     }
 }
 
@@ -62,18 +62,18 @@ impl Drains {
                 Ok((pods, budgets)) => look.note(evictions(&node, look.since, &pods, &budgets, now), now),
                 Err(error) => {
                     // The wait goes on without the explanation; the next look may bring it.
-                    let what = format!("is being drained; what is left on it could not be read: {error}");
+                    let what = format!("is being drained; its pods could not be read: {error}");
                     let found = Reason::waiting(format!("node {node}"), what).since(Some(look.since));
-                    let reason = Some(found.graded(Concern::Draining(node.clone())));
-                    look.note(Evictions { reason, ..Evictions::default() }, now);
+                    let reasons = vec![found.graded(Concern::Draining(node.clone()))];
+                    look.note(Evictions { reasons, ..Evictions::default() }, now);
                 }
             }
         }
-        self.looks.values().filter_map(|look| look.found.clone()).collect()
+        self.looks.values().flat_map(|look| look.found.clone()).collect()
     }
 
     /// Says once what several drains wait for, if it is the same.
-    pub(super) fn gathered(&self, reasons: &[Reason], now: Timestamp) -> Vec<Reason> {
+    pub(super) fn gathered(&self, reasons: &[Reason]) -> Vec<Reason> {
         let held = |reason: &Reason| {
             let Concern::BlockedDrain(node) = &reason.concern else { return None };
             let (node, look) = self.looks.get_key_value(node)?;
@@ -89,7 +89,7 @@ impl Drains {
             match group.filter(|(_, drains)| drains.len() > 1) {
                 None => gathered.push(reason.clone()),
                 Some((node, drains)) if drains.first().is_some_and(|(first, _, _)| *first == node) => {
-                    gathered.extend(held_together(drains, now));
+                    gathered.extend(held_together(drains));
                 }
                 Some(_) => {}
             }

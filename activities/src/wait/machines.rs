@@ -1,20 +1,24 @@
 //! Machines that are being deleted while their nodes only reboot: looked for while a node is away.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use windlass_engine::Timestamp;
 
 use crate::cluster::{Cluster, Query};
 use crate::condition::{Concern, Reason};
+use crate::error::CallError;
 use crate::snapshot::Snapshot;
-use crate::views::{Conditions as _, Machine, Status, View as _};
+use crate::views::{Conditions as _, Machine, Node, Status, View as _};
 
 /// Where machines are kept.
 const NAMESPACE: &str = "openshift-machine-api";
 /// Names the machine of a node.
 const MACHINE: &str = "machine.openshift.io/machine";
-/// How often they are listed, metadata only, while a node is away.
+/// How often they are asked for, metadata only, while a node is away.
 const PAUSE: Duration = Duration::from_secs(45);
+/// Up to so many are asked for by name; a large cluster has hundreds, and few nodes are away at once.
+const FEW: usize = 3;
 
 /// What is known of machines.
 #[derive(Default)]
@@ -23,20 +27,26 @@ pub(super) struct Machines {
     off: bool,
     wanted: bool,
     found: Vec<Reason>,
+    /// The machines that `found` tells of.
+    deleted: BTreeSet<String>,
 }
 
 impl Machines {
     /// Looks for machines that are being deleted, if a node is away.
     pub(super) async fn look(&mut self, cluster: &Cluster, snapshot: &Snapshot) -> Vec<Reason> {
-        let away = snapshot.nodes.values().any(|node| node.says("Ready") != Status::True || node.spec.unschedulable);
-        self.wanted = !self.off && (away || !self.found.is_empty());
+        let away = away(snapshot);
+        self.wanted = !(self.off || away.is_empty() && self.found.is_empty());
         if !self.wanted || self.next.is_some_and(|next| next > snapshot.now) {
             return self.found.clone();
         }
         self.next = Some(snapshot.now.plus(PAUSE));
-        let query = Query { namespace: Some(NAMESPACE.to_owned()), ..Query::default() };
-        match cluster.list_metadata::<Machine>(&query).await {
-            Ok(machines) => self.found = deleted(&machines, snapshot),
+        let suspects = away.into_iter().filter_map(machine_of).chain(self.deleted.iter().map(String::as_str)).collect();
+        match read(cluster, &suspects).await {
+            Ok(mut machines) => {
+                machines.retain(|machine| machine.metadata.deletion_timestamp.is_some());
+                self.found = deleted(&machines, snapshot);
+                self.deleted = machines.iter().map(|machine| machine.name().to_owned()).collect();
+            }
             // Clusters without the machine API have nothing that could delete a machine.
             Err(error) if error.is_not_found() => self.off = true,
             Err(error) if error.is_forbidden() => {
@@ -56,14 +66,36 @@ impl Machines {
     }
 }
 
+fn away(snapshot: &Snapshot) -> Vec<&Node> {
+    let is_away = |node: &&Node| !node.is_at_rest() && (node.says("Ready") != Status::True || node.spec.unschedulable);
+    snapshot.nodes.values().map(AsRef::as_ref).filter(is_away).collect()
+}
+
+fn machine_of(node: &Node) -> Option<&str> {
+    node.annotation(MACHINE)?.strip_prefix(NAMESPACE)?.strip_prefix('/')
+}
+
+/// These machines, or all of them where the names are many.
+async fn read(cluster: &Cluster, names: &BTreeSet<&str>) -> Result<Vec<Machine>, CallError> {
+    let query = |fields| Query { namespace: Some(NAMESPACE.to_owned()), fields, ..Query::default() };
+    if names.len() > FEW {
+        return cluster.list_metadata(&query(None)).await;
+    }
+    let mut machines = Vec::new();
+    for name in names {
+        machines.extend(cluster.list_metadata::<Machine>(&query(Some(format!("metadata.name={name}")))).await?);
+    }
+    Ok(machines)
+}
+
 fn deleted(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
     let told = |machine: &Machine| {
         let since = crate::views::timestamp(machine.metadata.deletion_timestamp.as_ref()?);
         let full_name = format!("{NAMESPACE}/{}", machine.name());
         let node = snapshot.nodes.values().find(|node| node.annotation(MACHINE) == Some(full_name.as_str()));
-        let node = node.map_or_else(|| "no node that is known".to_owned(), |node| format!("node {}", node.name()));
+        let node = node.map_or_else(|| "no known node".to_owned(), |node| format!("node {}", node.name()));
         let what = format!(
-            "is being deleted; it is {node}. A machine health check that is not paused is the usual cause: \
+            "is being deleted ({node}); the usual cause is a machine health check that is not paused: \
              `oc -n {NAMESPACE} get machinehealthchecks`"
         );
         Some(Reason::waiting(format!("machine {}", machine.name()), what).since(Some(since)).graded(Concern::Broken))
@@ -102,8 +134,8 @@ mod tests {
         let mut machines = Machines::default();
         assert_eq!(machines.look(&cluster, &healthy()).await, []);
         let told: Vec<String> = machines.look(&cluster, &away()).await.iter().map(ToString::to_string).collect();
-        let expect = "!! machine m-0 is being deleted; it is node worker-0. A machine health check that is not paused is the usual cause: \
-                      `oc -n openshift-machine-api get machinehealthchecks` (since 2026-03-01 11:58:00Z)";
+        let expect = "!! machine m-0 is being deleted (node worker-0); the usual cause is a machine health check that is not \
+                      paused: `oc -n openshift-machine-api get machinehealthchecks` (since 2026-03-01 11:58:00Z)";
         assert_eq!(told, [expect]);
         // Not asked again before the pause is over.
         let asked = server.requests().len();

@@ -39,7 +39,7 @@ fn recover_unseen(server: &Server) {
 
 const READING: &str = "reading the state of the cluster";
 const DEGRADED: &str = "!! operator dns is degraded: all is well (since 2026-03-01 10:00:00Z)";
-const HEALTHY: Result<&str, &str> = Ok("4 operators available, not degraded, at rest");
+const HEALTHY: Result<&str, &str> = Ok("4 operators available, not progressing, not degraded");
 
 #[tokio::test(start_paused = true)]
 async fn a_change_wakes_the_wait_at_once() {
@@ -57,7 +57,7 @@ async fn several_samples_must_be_good_in_a_row() {
         tokio::time::sleep(Duration::from_secs(10)).await;
         degrade(server, "False");
     };
-    let good = |sample: u32| format!("4 operators available, not degraded, at rest; sample {sample} of 3");
+    let good = |sample: u32| format!("4 operators available, not progressing, not degraded; sample {sample} of 3");
     let said = [DEGRADED, &good(1), &good(2), DEGRADED, &good(1), &good(2)];
     let took = check(wait, script, HEALTHY, &said).await;
     assert!((Duration::from_secs(111)..Duration::from_secs(112)).contains(&took), "{took:?}");
@@ -72,7 +72,7 @@ async fn an_outage_is_a_state_and_ends_in_a_fresh_picture() {
         server.fail_all(None);
     };
     let away =
-        "the API server is away since 2026-03-01 12:00:01Z, waited for until 2026-03-01 12:30:01Z: connection reset by peer";
+        "the API server does not answer, waiting up to 30 min for it: connection reset by peer (since 2026-03-01 12:00:01Z)";
     let took = check(Wait::default(), script, HEALTHY, &[DEGRADED, away]).await;
     assert!(took < Duration::from_secs(10 * 60 + 20), "{took:?}");
 }
@@ -82,8 +82,8 @@ async fn an_outage_beyond_its_budget_ends_the_attempt_but_not_for_good() {
     let wait = Wait { outage_budget: Duration::from_secs(120), ..Wait::default() };
     let script = async |server: &Server| server.fail_all(Some(Fault::ResetBefore));
     let away =
-        "the API server is away since 2026-03-01 12:00:01Z, waited for until 2026-03-01 12:02:01Z: connection reset by peer";
-    let lost = "the API server is away since 2026-03-01 12:00:01Z, longer than 2 min: connection reset by peer";
+        "the API server does not answer, waiting up to 2 min for it: connection reset by peer (since 2026-03-01 12:00:01Z)";
+    let lost = "the API server has not answered for more than 2 min: connection reset by peer";
     check(wait, script, Err(lost), &[DEGRADED, away]).await;
 }
 
@@ -95,8 +95,13 @@ async fn a_login_that_ended_is_named_and_waited_for() {
         recover_unseen(server);
         server.fail_all(None);
     };
-    let ended = "the login has ended; run `oc login` for this cluster, the kubeconfig is read again (since 2026-03-01 12:00:01Z)";
-    let took = check(Wait::default(), script, HEALTHY, &[DEGRADED, ended]).await;
+    let ended =
+        "!! the login has ended; run `oc login` for this cluster, the kubeconfig is read again (since 2026-03-01 12:00:01Z)";
+    let evidence = format!(
+        "{}\nheld up for 26 h: the login has ended; run `oc login` for this cluster, the kubeconfig is read again",
+        HEALTHY.unwrap_or_default()
+    );
+    let took = check(Wait::default(), script, Ok(&evidence), &[DEGRADED, ended]).await;
     assert!(took < Duration::from_secs(26 * 60 * 60 + 20), "{took:?}");
 }
 
@@ -193,8 +198,8 @@ async fn what_blocks_a_drain_is_told_within_a_minute_and_looked_at_politely() {
         tokio::time::sleep(Duration::from_secs(20)).await;
         assert_eq!(texts(&said).pop().unwrap(), "node worker-0 is being drained");
         tokio::time::sleep(Duration::from_secs(40)).await;
-        let expect = "!! node worker-0 does not drain: 1 pod is left, budget shop/cart (1 healthy, 1 must stay, which lasts until it \
-                      or the number of replicas is changed) allows no disruption of shop/cart-1 (since 2026-03-01 12:00:00Z)";
+        let expect = "!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod shop/cart-1 (1 healthy, 1 required) \
+                      (since 2026-03-01 12:00:00Z)";
         assert_eq!(texts(&said).pop().unwrap(), expect);
         tokio::time::sleep(Duration::from_secs(60 * 60)).await;
     };

@@ -2,8 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::zone::zone;
+use super::flags::refuse_more_days;
+use super::text::{TimeOfDay, days_ahead};
+use super::zone::{caution, zone_meant};
 use super::{Blackout, CalendarError, Once, Slot};
+use crate::parse::{one_or_many, read_yaml};
 
 /// When work is allowed, in the wall-clock time of one zone.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -12,13 +15,13 @@ pub struct Calendar {
     /// The zone by its IANA name: `Europe/Berlin`.
     pub zone: String,
     /// Windows that come again.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub slots: Vec<Slot>,
     /// Single windows.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub once: Vec<Once>,
     /// Days without windows, whatever the slots say.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub blackouts: Vec<Blackout>,
 }
 
@@ -27,11 +30,26 @@ const SLOTS: usize = 30;
 /// One a day for two years, and some.
 const SINGLE: usize = 1000;
 
+/// More single windows than this are counted.
+const NAMED: usize = 5;
+
 impl Calendar {
     /// Reads a calendar file and checks it.
     pub fn parse(yaml: &str) -> Result<Self, CalendarError> {
-        let calendar: Self = serde_saphyr::from_str(yaml).map_err(|error| CalendarError::Unreadable(first_line(&error)))?;
+        // People paste these from pages and mails.
+        let calendar = read_yaml::<Self>(&yaml.replace('\u{a0}', " ")).map_err(CalendarError::Unreadable)?;
+        for blackout in &calendar.blackouts {
+            refuse_more_days(&blackout.reason)
+                .map_err(|cause| CalendarError::malformed(format!("the blackout of {}", blackout.first), cause))?;
+        }
         calendar.checked()
+    }
+
+    /// Work at any time.
+    pub(super) fn always(zone: &str) -> Self {
+        let days = days_ahead("daily").map(|(days, _)| days).unwrap_or_default();
+        let slots = vec![Slot::Weekly { days, from: TimeOfDay::START, until: TimeOfDay::END }];
+        Self { zone: zone.to_owned(), slots, ..Self::default() }
     }
 
     /// The calendar with more days without windows, as `--blackout` gives them: `2026-12-24..2027-01-02 year end`.
@@ -42,22 +60,35 @@ impl Calendar {
         self.checked()
     }
 
+    /// The windows as they were understood, before blackouts: `Sat, Sun 22:00-06:00; 2026-12-22 18:00 to 2026-12-24 18:00`.
+    pub fn summary(&self) -> String {
+        let mut windows: Vec<String> = self.slots.iter().map(ToString::to_string).collect();
+        windows.extend(self.once.iter().take(NAMED).map(ToString::to_string));
+        if let Some(more) = self.once.len().checked_sub(NAMED).filter(|more| *more > 0) {
+            windows.push(format!("{more} more"));
+        }
+        windows.join("; ")
+    }
+
+    /// What a person should know who reads it, besides the windows.
+    pub fn caution(&self) -> Option<String> {
+        caution(&self.zone)
+    }
+
     /// The calendar if it can be used at all; whether anything is ahead depends on when one asks.
-    pub(super) fn checked(self) -> Result<Self, CalendarError> {
-        zone(&self.zone)?;
+    pub(super) fn checked(mut self) -> Result<Self, CalendarError> {
+        zone_meant(&self.zone)?.name().clone_into(&mut self.zone);
         if self.slots.is_empty() && self.once.is_empty() {
             return Err(CalendarError::Empty);
         }
-        let counts =
-            [("slots", self.slots.len(), SLOTS), ("once", self.once.len(), SINGLE), ("blackouts", self.blackouts.len(), SINGLE)];
+        let counts = [
+            ("slots", self.slots.len(), SLOTS),
+            ("single windows", self.once.len(), SINGLE),
+            ("blackouts", self.blackouts.len(), SINGLE),
+        ];
         match counts.into_iter().find(|(_, count, limit)| count > limit) {
             Some((what, count, limit)) => Err(CalendarError::TooMany { what, count, limit }),
             None => Ok(self),
         }
     }
-}
-
-/// What is wrong and where, without the excerpt below it.
-fn first_line(error: &dyn std::fmt::Display) -> String {
-    error.to_string().lines().next().unwrap_or_default().trim_end_matches(':').to_owned()
 }

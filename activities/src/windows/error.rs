@@ -9,7 +9,7 @@ use super::text::length_text;
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CalendarError {
     /// The file is not a calendar.
-    #[error("the calendar can't be read: {0}; docs/windows.md has one to start from")]
+    #[error("{0}")]
     Unreadable(String),
     /// One part of it can't be.
     #[error("{what}: {cause}")]
@@ -28,13 +28,13 @@ pub enum CalendarError {
         close: Vec<String>,
     },
     /// The windows name several zones, or none.
-    #[error("{0}; end one window with a zone such as Europe/Berlin, it holds for all")]
+    #[error("{0}; end one window with a zone such as Europe/Berlin, it applies to all")]
     Zones(String),
     /// There is no window in it.
     #[error("the calendar has no window; give it slots or once, or leave it out")]
     Empty,
     /// There is more in it than anybody can keep in mind.
-    #[error("the calendar has {count} {what}, at most {limit} are kept; write them as weekly slots or spans of days")]
+    #[error("the calendar has {count} {what}, at most {limit} are allowed; write them as weekly slots or spans of days")]
     TooMany {
         /// What there is too much of.
         what: &'static str,
@@ -44,7 +44,7 @@ pub enum CalendarError {
         limit: usize,
     },
     /// No window opens any more.
-    #[error("no window opens in the two years from {from}: {why}; add a window, or shorten the blackouts")]
+    #[error("no window opens in the two years from {from}: {why}; add a window")]
     NothingAhead {
         /// Counted from here, in the calendar's zone.
         from: String,
@@ -70,7 +70,7 @@ pub enum CalendarError {
 
 fn advice(close: &[String]) -> String {
     if close.is_empty() {
-        return "name one of the IANA database, such as Europe/Berlin or UTC".to_owned();
+        return "name the place, such as Europe/Berlin, or UTC".to_owned();
     }
     format!("did you mean {}?", close.join(" or "))
 }

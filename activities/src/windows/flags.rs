@@ -1,116 +1,139 @@
 //! Calendars as they are written on a command line.
 
-use super::slot::SlotText;
-use super::text::date;
-use super::zone::zone;
-use super::{Blackout, Calendar, CalendarError, LocalTime, Once, Slot};
-
-const FORMS: &str = "that is no window; write \"Sat,Sun 22:00-06:00 Europe/Berlin\", \"cron 0 22 * * 6 8h Europe/Berlin\" or \
-                     \"2026-12-05 22:00..2026-12-06 06:00 Europe/Berlin\"";
-
-/// One window of either sort.
-enum Written {
-    Slot(Slot),
-    Once(Once),
-}
+use super::written::{Written, written};
+use super::zone::zone_meant;
+use super::{Blackout, Calendar, CalendarError};
+use crate::parse::{after_word, date_ahead, dated_day_ahead, duration, range_ahead, time_ahead, weekday_ahead, word};
 
 impl Calendar {
-    /// The calendar that `--window` and `--blackout` describe; none if no window is given.
-    pub fn from_flags(windows: &[String], blackouts: &[String]) -> Result<Option<Self>, CalendarError> {
+    /// The calendar that `--window` and `--blackout` describe; none without either. Blackouts alone are days in the zone `home`.
+    pub fn from_flags(windows: &[String], blackouts: &[String], home: &str) -> Result<Option<Self>, CalendarError> {
         let Some(first) = windows.first() else {
-            return blackouts.first().map_or(Ok(None), |blackout| {
-                Err(CalendarError::malformed(
-                    format!("blackout {blackout}"),
-                    "there is no window it could be cut from; add --window",
-                ))
-            });
+            return if blackouts.is_empty() { Ok(None) } else { Self::always(home).with_blackouts(blackouts).map(Some) };
         };
         let mut calendar = Self::default();
         for text in windows {
-            let (written, named) = window(text).map_err(|cause| CalendarError::malformed(format!("window {text}"), cause))?;
-            match written {
-                Written::Slot(slot) => calendar.slots.push(slot),
+            let (windows, zone) = written(text).map_err(|cause| CalendarError::malformed(format!("window {text:?}"), cause))?;
+            match windows {
+                Written::Slots(slots) => calendar.slots.extend(slots),
                 Written::Once(once) => calendar.once.push(once),
             }
-            calendar.zone = one_zone(calendar.zone, named)?;
+            calendar.zone = one_zone(calendar.zone, zone)?;
         }
         if calendar.zone.is_empty() {
-            return Err(CalendarError::Zones(format!("window {first} names no time zone")));
+            return Err(CalendarError::Zones(format!("window {first:?} names no time zone")));
         }
         calendar.with_blackouts(blackouts).map(Some)
     }
 }
 
 /// The zone that holds for all windows.
-fn one_zone(known: String, named: Option<&str>) -> Result<String, CalendarError> {
-    let Some(named) = named else { return Ok(known) };
-    zone(named)?;
+fn one_zone(known: String, named: &str) -> Result<String, CalendarError> {
+    if named.is_empty() {
+        return Ok(known);
+    }
+    let named = zone_meant(named)?.name();
     if known.is_empty() || known == named {
         return Ok(named.to_owned());
     }
     Err(CalendarError::Zones(format!("the windows are in {known} and in {named}")))
 }
 
-/// A window and the zone it names.
-fn window(text: &str) -> Result<(Written, Option<&str>), String> {
-    if let Some((from, rest)) = text.split_once("..") {
-        let (until, zone) = end_and_zone(rest);
-        let once = Once::new(local(from)?, local(until)?)?;
-        return Ok((Written::Once(once), zone));
-    }
-    let words: Vec<&str> = text.split_whitespace().collect();
-    let (slot, zone) = match words.as_slice() {
-        ["cron", minute, hour, day, month, weekday, length, zone @ ..] if zone.len() < 2 => {
-            let cron = Some([*minute, *hour, *day, *month, *weekday].join(" "));
-            (SlotText { cron, length: Some((*length).to_owned()), ..SlotText::default() }, zone)
-        }
-        [days, hours, zone @ ..] if *days != "cron" && zone.len() < 2 => {
-            let (from, until) =
-                hours.split_once('-').ok_or_else(|| format!("{hours} is no time from and until; write 22:00-06:00"))?;
-            let (from, until) = (Some(from.to_owned()), Some(until.to_owned()));
-            (SlotText { days: Some(vec![(*days).to_owned()]), from, until, ..SlotText::default() }, zone)
-        }
-        _ => return Err(FORMS.to_owned()),
-    };
-    Ok((Written::Slot(slot.try_into()?), zone.first().copied()))
-}
-
-/// `2026-12-06 06:00 Europe/Berlin`, with or without the zone, the time after a space or a `T`.
-fn end_and_zone(text: &str) -> (&str, Option<&str>) {
-    let text = text.trim();
-    match text.rsplit_once(char::is_whitespace) {
-        Some((end, zone)) if !zone.starts_with(|c: char| c.is_ascii_digit()) => (end.trim(), Some(zone)),
-        Some(_) | None => (text, None),
-    }
-}
-
-fn local(text: &str) -> Result<LocalTime, String> {
-    text.split_whitespace().collect::<Vec<_>>().join(" ").parse()
-}
-
 /// A day or a span of days, and why: `2026-12-24..2027-01-02 year end`.
 pub(super) fn blackout(text: &str) -> Result<Blackout, CalendarError> {
-    let (days, reason) = text.trim().split_once(char::is_whitespace).unwrap_or((text.trim(), ""));
-    let (first, last) = days.split_once("..").unwrap_or((days, days));
-    let parsed = date(first).and_then(|first| {
-        let last = date(last)?;
-        refuse_second_date(reason)?;
-        Blackout::new(first, last, reason)
-    });
-    parsed.map_err(|cause| CalendarError::malformed(format!("blackout {text}"), cause))
+    days_and_reason(text.trim()).map_err(|cause| {
+        let advice = if cause.contains("; ") { "" } else { "; write it as in \"2026-12-24 - 2027-01-02 year end\"" };
+        CalendarError::malformed(format!("blackout {text:?}"), format!("{cause}{advice}"))
+    })
 }
 
-/// Words and signs that lead from the first day of a span to its last.
-const LEADS_TO: [&str; 6] = ["to", "until", "till", "through", "thru", "bis"];
-const SIGNS: [char; 6] = ['-', '–', '—', '.', '…', '/'];
+fn days_and_reason(text: &str) -> Result<Blackout, String> {
+    let begins = |text: &str| text.split(' ').next().unwrap_or_default().to_owned();
+    let text = after_word(text, &["from", "on"]).unwrap_or(text);
+    let (first, rest) = dated_day_ahead(text).ok_or_else(|| format!("{:?} is not a date", begins(text)))?;
+    let first = first?;
+    let range = range_ahead(rest).or_else(|| rest.trim_start().strip_prefix('/'));
+    let (last, reason) = match range {
+        Some(after) => {
+            let (last, reason) = dated_day_ahead(after.trim_start()).ok_or_else(|| {
+                format!("{:?} is not a date; write the last day as in 2027-01-02, or the reason without a dash", begins(after))
+            })?;
+            (last?, reason.trim_start_matches([' ', '-', '–', '—']))
+        }
+        None => (first, rest),
+    };
+    let reason = reason.trim_matches([',', ':', ' ']);
+    refuse_more_days(reason)?;
+    Blackout::new(first, last, reason.strip_prefix('(').and_then(|inside| inside.strip_suffix(')')).unwrap_or(reason))
+}
 
-/// `2026-12-24 - 2027-01-02` is a span of days to a person, and must not end on its first day.
-fn refuse_second_date(reason: &str) -> Result<(), String> {
-    let first = reason.split_whitespace().next().unwrap_or_default();
-    let joins = first.starts_with(SIGNS) || LEADS_TO.iter().any(|word| first.eq_ignore_ascii_case(word));
-    let dated = first.starts_with(|c: char| c.is_ascii_digit()) && first.contains(SIGNS);
-    if joins || dated {
-        return Err(format!("its reason {reason:?} looks like a last day; write a span as 2026-12-24..2027-01-02"));
+/// Lengths of time that a reason may begin with.
+const UNITS: [&str; 10] = ["day", "days", "week", "weeks", "weekend", "weekends", "month", "months", "night", "nights"];
+
+/// Words that stand before such a length: `two weeks`, `the whole week`.
+const COUNTS: [&str; 21] = [
+    "a",
+    "the",
+    "whole",
+    "entire",
+    "full",
+    "all",
+    "next",
+    "following",
+    "another",
+    "one",
+    "two",
+    "three",
+    "four",
+    "five",
+    "six",
+    "seven",
+    "eight",
+    "nine",
+    "ten",
+    "twelve",
+    "fourteen",
+];
+
+/// What stands behind the days is their reason, and must not be a part of them that was not understood. In brackets it may begin with
+/// any word.
+pub(super) fn refuse_more_days(reason: &str) -> Result<(), String> {
+    if time_ahead(reason.trim_start_matches(['T', 't'])).is_some() {
+        return Err("a blackout covers whole days; leave the times out".to_owned());
+    }
+    let counted = after_word(reason, &["and", "or", "for"]).unwrap_or(reason).trim_start_matches(['&', '+', '/', ' ']);
+    let number = counted.split(' ').next().unwrap_or_default();
+    let is_number = number.starts_with(|c: char| c.is_ascii_digit());
+    let is_ordinal = ["st", "nd", "rd", "th"].iter().any(|end| number.ends_with(end)) && number == counted;
+    let continues = is_number && (!number.contains(char::is_alphabetic) || is_ordinal || duration(number).is_ok());
+    let starts = reason.char_indices().map(|(at, _)| reason.split_at(at));
+    let mut words = starts.filter(|(before, _)| !before.ends_with(char::is_alphanumeric)).map(|(_, rest)| rest);
+    if continues || names_days(counted) || range_ahead(reason).is_some() || words.any(begins_with_date) {
+        return Err(format!(
+            "its reason {reason:?} looks like more days; write the last day, as in 2026-12-24 - 2027-01-02, or put the reason in brackets"
+        ));
     }
     Ok(())
+}
+
+/// Whether a text begins with days: `onwards`, `Fri Sat`, `two weeks freeze`, `the week after`.
+fn names_days(text: &str) -> bool {
+    let mut rest = text;
+    loop {
+        let (first, after) = word(rest);
+        if !COUNTS.contains(&first.as_str()) {
+            return ["onward", "onwards", "ff"].contains(&first.as_str())
+                || UNITS.contains(&first.as_str())
+                || weekday_ahead(rest).is_some();
+        }
+        rest = after.trim_start();
+    }
+}
+
+/// Whether a text begins with a date, and not with a release such as 4.18.30.
+fn begins_with_date(text: &str) -> bool {
+    date_ahead(text).is_some_and(|(_, rest)| {
+        let date = &text[..text.len() - rest.len()];
+        date.len() >= "24.12.26".len() || date.contains(char::is_alphabetic)
+    })
 }

@@ -15,6 +15,7 @@ mod spans;
 #[cfg(test)]
 mod tests;
 mod text;
+mod written;
 mod zone;
 
 pub use calendar::Calendar;

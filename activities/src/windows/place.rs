@@ -48,11 +48,11 @@ impl Calendar {
                 self.agenda(at).filter_map(|entry| entry.blackout).map(|blackout| blackout.reason.as_str()).collect();
             reasons.dedup();
             let why = if reasons.is_empty() {
-                "they all lie in the past".to_owned()
+                "all windows are in the past".to_owned()
             } else {
                 reasons.retain(|reason| !reason.is_empty());
                 let named = if reasons.is_empty() { String::new() } else { format!(" ({})", reasons.join(", ")) };
-                format!("those ahead are all blacked out{named}")
+                format!("all upcoming windows are blacked out{named}")
             };
             CalendarError::NothingAhead { from: self.local_text(at), why }
         })

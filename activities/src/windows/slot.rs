@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use chrono::{DateTime, NaiveDate};
 use croner::parser::{CronParser, Seconds, Year};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
-use super::text::{Day, LocalTime, TimeOfDay, date, days, length, length_text};
+use super::text::{Day, LocalTime, TimeOfDay, days, length, length_text};
+use crate::parse::{date, one_or_many};
 
 /// A window that opens again and again.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -39,23 +40,49 @@ pub struct Cron {
 }
 
 /// A slot as it is written.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct SlotText {
+struct SlotText {
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "names")]
+    days: Option<Vec<String>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) days: Option<Vec<String>>,
+    from: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none", alias = "to")]
+    until: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) from: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) until: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) cron: Option<String>,
+    cron: Option<String>,
     #[serde(rename = "for", default, skip_serializing_if = "Option::is_none")]
-    pub(super) length: Option<String>,
+    length: Option<String>,
+}
+
+fn names<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Vec<String>>, D::Error> {
+    one_or_many(from).map(Some)
 }
 
 /// A cron slot may not be longer: what is open for more than a week is written as days.
 const LONGEST_SLOT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+
+impl Slot {
+    /// A window on days of the week; refused where it may be none or a whole day.
+    pub(super) fn weekly(days: Vec<Day>, from: TimeOfDay, until: TimeOfDay) -> Result<Self, String> {
+        if from.is_end_of_day() {
+            return Err("a window can't open at 24:00; write 00:00 of the next day".to_owned());
+        }
+        if from == until {
+            return Err(format!("a window that opens and closes at {from} is ambiguous; write 00:00-24:00 for a whole day"));
+        }
+        Ok(Self::Weekly { days, from, until })
+    }
+
+    /// A window that opens by a cron expression.
+    pub(super) fn cron(cron: &str, text: &str) -> Result<Self, String> {
+        let (cron, length) = (Cron::new(cron)?, length(text)?);
+        if length > LONGEST_SLOT {
+            return Err(format!("{text} is longer than a week; write days, from and until"));
+        }
+        Ok(Self::Cron { cron, length })
+    }
+}
 
 impl TryFrom<SlotText> for Slot {
     type Error = String;
@@ -63,24 +90,12 @@ impl TryFrom<SlotText> for Slot {
     fn try_from(text: SlotText) -> Result<Self, String> {
         match text {
             SlotText { days: Some(names), from: Some(from), until: Some(until), cron: None, length: None } => {
-                let days = days(names.iter().map(String::as_str))?;
-                let (from, until) = (from.parse::<TimeOfDay>()?, until.parse::<TimeOfDay>()?);
-                if from.is_end_of_day() {
-                    return Err("a slot can't open at 24:00; write 00:00 of the next day".to_owned());
-                }
-                if from == until || until.is_midnight() && from.is_midnight() {
-                    return Err(format!("a slot that opens and closes at {from} may be none or a day; write 00:00 until 24:00"));
-                }
-                Ok(Self::Weekly { days, from, until })
+                Self::weekly(days(names.iter().map(String::as_str))?, from.parse()?, until.parse()?)
             }
-            SlotText { days: None, from: None, until: None, cron: Some(cron), length: Some(text) } => {
-                let (cron, length) = (Cron::new(&cron)?, length(&text)?);
-                if length > LONGEST_SLOT {
-                    return Err(format!("{text} is longer than a week; write days, from and until"));
-                }
-                Ok(Self::Cron { cron, length })
+            SlotText { days: None, from: None, until: None, cron: Some(cron), length: Some(length) } => {
+                Self::cron(&cron, &length)
             }
-            SlotText { .. } => Err("a slot has days, from and until, or it has cron and for".to_owned()),
+            SlotText { .. } => Err("a slot has days, from and until, or it has cron and for; write one complete set".to_owned()),
         }
     }
 }
@@ -99,6 +114,19 @@ impl From<Slot> for SlotText {
     }
 }
 
+impl fmt::Display for Slot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Weekly { days, from, until } => {
+                let days: Vec<String> = days.iter().map(|day| day.0.to_string()).collect();
+                let days = if days.len() == 7 { "daily".to_owned() } else { days.join(", ") };
+                write!(f, "{days} {from}-{until}")
+            }
+            Self::Cron { cron, length } => write!(f, "cron {} for {}", cron.as_str(), length_text(*length)),
+        }
+    }
+}
+
 impl Cron {
     /// Reads minute, hour, day of the month, month and day of the week. The minute must be one number: a window that opens
     /// more often than hourly is always open.
@@ -106,14 +134,14 @@ impl Cron {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let minute = text.split(' ').next().unwrap_or_default();
         if minute.is_empty() || !minute.bytes().all(|byte| byte.is_ascii_digit()) {
-            return Err(format!("cron {text}: the first field must be one minute; write 0 22 * * 6"));
+            return Err(format!("cron {text}: the first field, the minute, must be one number; write 0 22 * * 6"));
         }
         let parser = CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed).build();
-        let pattern = parser.parse(&text).map_err(|error| {
-            format!("cron {text}: {error}; minute, hour, day of the month, month and day of the week are needed")
-        })?;
+        let pattern = parser
+            .parse(&text)
+            .map_err(|error| format!("cron {text}: {error}; write minute, hour, day of the month, month and day of the week"))?;
         if pattern.find_next_occurrence(&DateTime::UNIX_EPOCH, true).is_err() {
-            return Err(format!("cron {text}: it never opens; name a day that there is"));
+            return Err(format!("cron {text}: it never opens; choose a day that exists"));
         }
         Ok(Self { text, pattern: Box::new(pattern) })
     }
@@ -139,6 +167,7 @@ pub struct Once {
 #[serde(deny_unknown_fields)]
 struct OnceText {
     from: LocalTime,
+    #[serde(alias = "to")]
     until: LocalTime,
 }
 
@@ -146,9 +175,15 @@ impl Once {
     /// A window between two times; refused if it ends before it begins.
     pub fn new(from: LocalTime, until: LocalTime) -> Result<Self, String> {
         if until <= from {
-            return Err(format!("it closes at {until}, which is not after it opens, at {from}; swap them"));
+            return Err(format!("it closes at {until} but opens at {from}; swap them"));
         }
         Ok(Self { from, until })
+    }
+}
+
+impl fmt::Display for Once {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} to {}", self.from.0.format("%Y-%m-%d %H:%M"), self.until.0.format("%Y-%m-%d %H:%M"))
     }
 }
 
@@ -186,7 +221,7 @@ struct BlackoutText {
     day: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     from: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", alias = "to")]
     until: Option<String>,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     reason: String,
@@ -219,7 +254,7 @@ impl TryFrom<BlackoutText> for Blackout {
         let (first, last) = match (&text.day, &text.from, &text.until) {
             (Some(day), None, None) => (day, day),
             (None, Some(first), Some(last)) => (first, last),
-            _ => return Err("a blackout has a day, or from and until, and a reason".to_owned()),
+            _ => return Err("a blackout has a day, or from and until; write one or the other".to_owned()),
         };
         Self::new(date(first)?, date(last)?, &text.reason)
     }

@@ -6,6 +6,8 @@ use std::time::Duration;
 use chrono::{NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Weekday};
 use serde::{Deserialize, Serialize};
 
+use crate::parse::{after_word, date_ahead, duration, range_ahead, time_ahead, weekday_ahead, word};
+
 /// A day of the week: `sat`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -24,14 +26,19 @@ pub struct LocalTime(pub NaiveDateTime);
 const DAY_MINUTES: u16 = 24 * 60;
 
 impl TimeOfDay {
+    /// When a day begins.
+    pub(super) const START: Self = Self(0);
+    /// When it ends.
+    pub(super) const END: Self = Self(DAY_MINUTES);
+
+    /// A time by its minutes since midnight, of which a day has no more than 1440.
+    pub(super) fn at(minutes: u16) -> Self {
+        Self(minutes.min(DAY_MINUTES))
+    }
+
     /// This time of a day; `24:00` is the next day's midnight.
     pub(super) fn on(self, day: NaiveDate) -> NaiveDateTime {
         day.and_time(NaiveTime::MIN) + TimeDelta::minutes(self.0.into())
-    }
-
-    /// Whether a day begins with this time.
-    pub(super) fn is_midnight(self) -> bool {
-        self.0 == 0
     }
 
     /// Whether a day ends with this time.
@@ -81,19 +88,24 @@ impl std::str::FromStr for Day {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        text.trim().parse().map(Self).map_err(|_| format!("there is no day {text}; days are mon, tue, wed, thu, fri, sat, sun"))
+        match weekday_ahead(text.trim()) {
+            Some((day, "")) => Ok(Self(day)),
+            Some(_) | None => Err(no_day(text)),
+        }
     }
+}
+
+fn no_day(text: &str) -> String {
+    format!("there is no day {}; days are mon, tue, wed, thu, fri, sat, sun", text.trim())
 }
 
 impl std::str::FromStr for TimeOfDay {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let numbers = text.trim().split_once(':').and_then(|(hours, minutes)| Some((number(hours)?, number(minutes)?)));
-        match numbers {
-            Some((24, 0)) => Ok(Self(DAY_MINUTES)),
-            Some((hours @ 0..24, minutes @ 0..60)) => Ok(Self(hours * 60 + minutes)),
-            Some(_) | None => Err(format!("there is no time {text}; times are 00:00 to 24:00")),
+        match time_ahead(text.trim()) {
+            Some((time, "")) => time.map(Self),
+            Some(_) | None => Err(format!("there is no time {}; times are 00:00 to 24:00", text.trim())),
         }
     }
 }
@@ -102,65 +114,84 @@ impl std::str::FromStr for LocalTime {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text} is no day and time; write 2026-12-05T22:00");
-        let (day, time) = text.trim().split_once(['T', ' ']).ok_or_else(wrong)?;
-        let time: TimeOfDay = time.parse()?;
-        Ok(Self(time.on(date(day)?)))
+        let (day, rest) =
+            date_ahead(text.trim()).ok_or_else(|| format!("{text} is not a day and time; write 2026-12-05 22:00"))?;
+        let time = rest.trim_start_matches(['T', 't', ' ', ',']);
+        let time: TimeOfDay = if time.is_empty() {
+            return Err(format!("{text} has no time; write it as in 2026-12-05 22:00"));
+        } else {
+            time.parse()?
+        };
+        Ok(Self(time.on(day?)))
     }
 }
 
-fn number(text: &str) -> Option<u16> {
-    (matches!(text.len(), 1 | 2) && text.bytes().all(|byte| byte.is_ascii_digit())).then(|| text.parse().ok())?
+/// Groups of days that have a name.
+const GROUPS: [(&str, Weekday, Weekday); 6] = [
+    ("daily", Weekday::Mon, Weekday::Sun),
+    ("everyday", Weekday::Mon, Weekday::Sun),
+    ("weekday", Weekday::Mon, Weekday::Fri),
+    ("weekdays", Weekday::Mon, Weekday::Fri),
+    ("weekend", Weekday::Sat, Weekday::Sun),
+    ("weekends", Weekday::Sat, Weekday::Sun),
+];
+
+/// The days that a text begins with, in the week's order, and the rest: `sat,sun`, `Sat and Sun`, `mon-fri`, `weekdays`.
+pub(super) fn days_ahead(text: &str) -> Option<(Vec<Day>, &str)> {
+    let mut week = [false; 7];
+    let mut rest = text.trim_start();
+    let mut next = Some(rest);
+    while let Some((first, last, after)) = next.and_then(span_of_days) {
+        let mut day = first;
+        week[day.num_days_from_monday() as usize] = true;
+        while day != last {
+            day = day.succ();
+            week[day.num_days_from_monday() as usize] = true;
+        }
+        rest = after;
+        let after = after.trim_start();
+        let listed = after.strip_prefix([',', '/', '&', '+']).map_or(after, str::trim_start);
+        next = Some(after_word(listed, &["and"]).unwrap_or(listed));
+    }
+    let all = [Weekday::Mon, Weekday::Tue, Weekday::Wed, Weekday::Thu, Weekday::Fri, Weekday::Sat, Weekday::Sun];
+    let days: Vec<Day> = all.into_iter().zip(week).filter(|(_, named)| *named).map(|(day, _)| Day(day)).collect();
+    (!days.is_empty()).then_some((days, rest))
 }
 
-/// A day: `2026-12-24`.
-pub(super) fn date(text: &str) -> Result<NaiveDate, String> {
-    NaiveDate::parse_from_str(text.trim(), "%Y-%m-%d").map_err(|_| format!("there is no day {text}; write 2026-12-24"))
+/// One day, several in a row, or a group.
+fn span_of_days(text: &str) -> Option<(Weekday, Weekday, &str)> {
+    let (name, after) = word(text);
+    if let Some((_, first, last)) = GROUPS.iter().find(|(group, ..)| *group == name) {
+        return Some((*first, *last, after));
+    }
+    let (first, after) = weekday_ahead(text)?;
+    let last = range_ahead(after).and_then(weekday_ahead);
+    Some(last.map_or((first, first, after), |(last, after)| (first, last, after)))
 }
 
 /// The days that a list names, in the week's order: `sat,sun`, `mon-fri`, `daily`.
 pub(super) fn days<'a>(names: impl IntoIterator<Item = &'a str>) -> Result<Vec<Day>, String> {
-    let mut week = [false; 7];
-    for name in names.into_iter().flat_map(|names| names.split(',')) {
-        let (first, last) = match name.trim().split_once('-') {
-            _ if name.trim().eq_ignore_ascii_case("daily") => (Day(Weekday::Mon), Day(Weekday::Sun)),
-            Some((first, last)) => (first.parse()?, last.parse()?),
-            None => (name.parse::<Day>()?, name.parse()?),
-        };
-        let mut day = first.0;
-        week[day.num_days_from_monday() as usize] = true;
-        while day != last.0 {
-            day = day.succ();
-            week[day.num_days_from_monday() as usize] = true;
+    let mut week: Vec<Day> = Vec::new();
+    for text in names.into_iter().filter(|text| !text.trim().is_empty()) {
+        match days_ahead(text) {
+            Some((days, rest)) if rest.trim_matches([',', ' ']).is_empty() => week.extend(days),
+            Some((_, rest)) => return Err(no_day(rest.trim_matches([',', ' ']))),
+            None => return Err(no_day(text)),
         }
     }
-    let all = [Weekday::Mon, Weekday::Tue, Weekday::Wed, Weekday::Thu, Weekday::Fri, Weekday::Sat, Weekday::Sun];
-    let days: Vec<Day> = all.into_iter().zip(week).filter(|(_, named)| *named).map(|(day, _)| Day(day)).collect();
-    if days.is_empty() { Err("no day is named; days are mon, tue, wed, thu, fri, sat, sun".to_owned()) } else { Ok(days) }
+    week.sort_by_key(|day| day.0.num_days_from_monday());
+    week.dedup();
+    if week.is_empty() { Err("no day is named; days are mon, tue, wed, thu, fri, sat, sun".to_owned()) } else { Ok(week) }
 }
 
 /// A length in whole minutes: `8h`, `90m`, `1h30m`, `2d`.
 pub(super) fn length(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("{text} is no length; write 8h, 90m or 1h30m");
-    let (mut minutes, mut written) = (0_u64, String::new());
-    for c in text.chars().filter(|c| !c.is_whitespace()) {
-        let unit = match c {
-            '0'..='9' => {
-                written.push(c);
-                continue;
-            }
-            'd' => 24 * 60,
-            'h' => 60,
-            'm' => 1,
-            _ => return Err(wrong()),
-        };
-        let count: u64 = std::mem::take(&mut written).parse().map_err(|_| wrong())?;
-        minutes = count.checked_mul(unit).and_then(|more| minutes.checked_add(more)).ok_or_else(wrong)?;
+    let length = duration(text).map_err(|cause| format!("{cause}; write 8h, 90m or 1h30m"))?;
+    if length.as_secs().is_multiple_of(60) {
+        Ok(length)
+    } else {
+        Err(format!("{text:?} is not in whole minutes; write 8h, 90m or 1h30m"))
     }
-    if !written.is_empty() || minutes == 0 {
-        return Err(wrong());
-    }
-    minutes.checked_mul(60).map(Duration::from_secs).ok_or_else(wrong)
 }
 
 /// A length as [`length`] reads it, to the minute begun.

@@ -11,13 +11,72 @@ pub(super) fn zone(name: &str) -> Result<Tz, CalendarError> {
     name.parse().map_err(|_| CalendarError::UnknownZone { zone: name.to_owned(), close: close_to(name) })
 }
 
+/// The zone that a person means: its name in any case, or the city alone where only one zone has it.
+pub(super) fn zone_meant(name: &str) -> Result<Tz, CalendarError> {
+    if let Ok(exact) = name.parse() {
+        return Ok(exact);
+    }
+    let wanted = name.to_lowercase().replace(' ', "_");
+    let named = |tz: &&Tz| tz.name().to_lowercase() == wanted;
+    // `Etc/GMT+1` is an hour behind, the opposite of what people mean by GMT+1.
+    let is_place = |tz: &&Tz| !tz.name().starts_with("Etc/");
+    let in_city = |tz: &&Tz| is_place(tz) && tz.name().to_lowercase().rsplit_once('/').is_some_and(|(_, city)| city == wanted);
+    let mut cities = TZ_VARIANTS.iter().filter(in_city);
+    match (TZ_VARIANTS.iter().find(named), cities.next(), cities.next()) {
+        (Some(meant), ..) | (None, Some(meant), None) => Ok(*meant),
+        (None, ..) => zone(name),
+    }
+}
+
+/// Abbreviations as people in the United States and elsewhere use them, with a place that keeps their time.
+const ABBREVIATIONS: [(&str, &str); 20] = [
+    ("pst", "America/Los_Angeles"),
+    ("pdt", "America/Los_Angeles"),
+    ("pt", "America/Los_Angeles"),
+    ("mst", "America/Denver"),
+    ("mdt", "America/Denver"),
+    ("mt", "America/Denver"),
+    ("cst", "America/Chicago"),
+    ("cdt", "America/Chicago"),
+    ("ct", "America/Chicago"),
+    ("est", "America/New_York"),
+    ("edt", "America/New_York"),
+    ("et", "America/New_York"),
+    ("bst", "Europe/London"),
+    ("cest", "Europe/Berlin"),
+    ("eest", "Europe/Helsinki"),
+    ("ist", "Asia/Kolkata"),
+    ("jst", "Asia/Tokyo"),
+    ("aest", "Australia/Sydney"),
+    ("aedt", "Australia/Sydney"),
+    ("nzst", "Pacific/Auckland"),
+];
+
+/// What a person should know of a zone that is taken at its word: EST and MST are names of zones without summer time.
+pub(super) fn caution(name: &str) -> Option<String> {
+    let place = ["EST", "MST"].contains(&name).then(|| meant_by(name)).flatten()?;
+    Some(format!("{name} has no daylight saving time, and is an hour off from March to November; for {place} time write {place}"))
+}
+
+fn meant_by(abbreviation: &str) -> Option<&'static str> {
+    let wanted = abbreviation.to_lowercase();
+    ABBREVIATIONS.iter().find(|(short, _)| *short == wanted).map(|(_, place)| *place)
+}
+
 /// How many similar names are worth reading.
 const SUGGESTIONS: usize = 3;
 /// More wrong letters than this is another name.
 const TYPING_ERRORS: usize = 2;
 
-/// Zones with a similar name: another case, the city alone, or a typing error.
+/// Zones with a similar name, or what an abbreviation stands for.
 fn close_to(name: &str) -> Vec<String> {
+    if let Some(place) = meant_by(name) {
+        return vec![place.to_owned()];
+    }
+    if name.contains(|c: char| c.is_ascii_digit()) {
+        // An offset is near to many names, and none of them is it.
+        return Vec::new();
+    }
     let wanted = name.to_lowercase().replace(' ', "_");
     let distance_of = |tz: &Tz| {
         let name = tz.name().to_lowercase();
@@ -63,15 +122,42 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_zone_is_taken_in_any_case_and_by_its_city() {
+        let check = |name: &str, expect: &str| assert_eq!(zone_meant(name).map(Tz::name), Ok(expect), "{name}");
+        check("Australia/Lord_Howe", "Australia/Lord_Howe");
+        check("europe/berlin", "Europe/Berlin");
+        check("EUROPE/BERLIN", "Europe/Berlin");
+        check("america/new york", "America/New_York");
+        check("Berlin", "Europe/Berlin");
+        check("new york", "America/New_York");
+        check("utc", "UTC");
+        check("CET", "CET");
+    }
+
+    #[test]
     fn an_unknown_zone_is_refused_with_those_it_may_mean() {
-        let check = |name: &str, expect: &str| assert_eq!(zone(name).unwrap_err().to_string(), expect);
-        check("Europe/Berln", "there is no time zone Europe/Berln; did you mean Europe/Berlin?");
-        check("europe/berlin", "there is no time zone europe/berlin; did you mean Europe/Berlin?");
-        check("Berlin", "there is no time zone Berlin; did you mean Europe/Berlin?");
-        check("new york", "there is no time zone new york; did you mean America/New_York?");
-        check("Mars/Olympus", "there is no time zone Mars/Olympus; name one of the IANA database, such as Europe/Berlin or UTC");
-        check("", "there is no time zone ; name one of the IANA database, such as Europe/Berlin or UTC");
-        assert_eq!(zone("Australia/Lord_Howe"), Ok(chrono_tz::Australia::Lord_Howe));
+        let check = |name: &str, expect: &str| {
+            assert_eq!(zone_meant(name).unwrap_err().to_string(), format!("there is no time zone {name}; {expect}"));
+        };
+        let any = "name the place, such as Europe/Berlin, or UTC";
+        check("Europe/Berln", "did you mean Europe/Berlin?");
+        check("PST", "did you mean America/Los_Angeles?");
+        check("edt", "did you mean America/New_York?");
+        check("UTC+1", any);
+        check("GMT+1", any);
+        check("GMT-5", any);
+        check("+01:00", any);
+        check("Mars/Olympus", any);
+        check("", any);
+    }
+
+    #[test]
+    fn a_zone_without_the_summer_time_of_its_place_is_cautioned_about() {
+        let expect = "EST has no daylight saving time, and is an hour off from March to November; \
+                      for America/New_York time write America/New_York";
+        assert_eq!(caution("EST").as_deref(), Some(expect));
+        assert_eq!(caution("HST"), None);
+        assert_eq!(caution("America/New_York"), None);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use windlass_engine::mirror::Adoptable;
 use windlass_engine::{Clock, Event, NewEvent, OpenRun, Record, Registry, RunId};
 
 use crate::app::App;
-use crate::books::fits;
+use crate::books::{fits, names};
 use crate::clock;
 use crate::drive::{Drive, conclude};
 use crate::failure::{Exit, Failure, Kind, Outcome};
@@ -23,23 +23,23 @@ use crate::render::list::{ago, step};
 use crate::tell;
 use crate::words;
 
-/// Take over the open runs of a machine that is lost, from the mirror of its journal, and drive them on.
+/// Take over the open runs of a lost machine from the mirror of its journal, and continue them.
 ///
-/// A mirror that was required has every intent, so the runs go on at once. Any other may lack the last steps, and these may have
-/// changed the cluster: its runs are taken over paused, for a person to look first.
+/// A required mirror has every step, so its runs continue at once. Any other may lack the last steps, which may have changed the
+/// cluster: its runs are taken over paused, so that you can check first.
 ///
-/// For what was begun by hand, without a run, there is `windlass adopt-procedure`.
+/// For a migration that was started by hand, without a run, use `windlass adopt-procedure`.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The mirror: the directory that --mirror named, or `cluster`
+    /// The mirror: the directory that was given to --mirror, or `cluster`
     #[arg(long, value_name = "PLACE")]
     from: String,
-    /// The run: its id, or a unique beginning or end of it; all open runs if absent
+    /// The run: its id, or a unique prefix or suffix of it [default: all open runs]
     run: Option<String>,
-    /// Take the cluster even from a worker that lives; needs --reason
+    /// Take over the cluster even if another worker is running; needs --reason
     #[arg(long, requires = "reason")]
     force: bool,
-    /// Only take the runs over; `windlass resume` drives them
+    /// Only take the runs over; `windlass resume` continues them
     #[arg(long)]
     no_drive: bool,
     /// Why, for the record
@@ -105,8 +105,8 @@ fn journal_closed(journal: DiskJournal) -> Result<(), Failure> {
 /// What was taken over and not driven, and what to type next.
 fn after(app: &App, runs: &[RunId], paused: usize) -> Exit {
     for run in runs {
-        let unpause = if paused > 0 { format!("`windlass unpause {run} --reason '…'`, then ") } else { String::new() };
-        app.ui.talk(&format!("next: {unpause}`windlass resume {run}`"));
+        let unpause = if paused > 0 { format!("`windlass unpause {run:#} --reason '…'`, then ") } else { String::new() };
+        app.ui.talk(&format!("next: {unpause}`windlass resume {run:#}`"));
     }
     if paused > 0 { Exit::NeedsPerson } else { Exit::Done }
 }
@@ -118,15 +118,15 @@ fn wanted(args: &Args, from: &Source, mut found: Vec<Adoptable>) -> Result<Vec<A
     }
     let from = &args.from;
     let Some(text) = &args.run else { return Ok(found) };
-    let there: Vec<String> = found.iter().map(|found| found.run.to_string()).collect();
+    let there = names(&found.iter().map(|found| found.run).collect::<Vec<_>>());
     found.retain(|found| fits(found.run, text));
     match found.len() {
         1 => Ok(found),
         0 => {
-            let message = format!("mirror {from} has no open run {text}; it has {}", there.join(", "));
+            let message = format!("mirror {from} has no open run {text}; its open runs: {}", there.join(", "));
             Err(Failure::not_found(message, format!("windlass adopt --from {from}")))
         }
-        _ => Err(Failure::usage(format!("{text} may mean several runs: {}", there.join(", ")), "give the whole id")),
+        _ => Err(Failure::usage(format!("{text} matches several runs: {}", there.join(", ")), "use one of these ids")),
     }
 }
 
@@ -137,7 +137,7 @@ fn say_found(app: &App, args: &Args, found: &[Adoptable], clock: &Arc<dyn Clock>
         let Some((state, last)) = OpenRun::fold(&found.records).zip(found.records.last()) else { continue };
         let at = step(&state).map(|step| format!(", at: {step}")).unwrap_or_default();
         app.ui.talk(&format!(
-            "run {} ({}) in mirror {} of journal {}: {}, the last {}{at}",
+            "run {:#} ({}) in mirror {} of journal {}: {}, the last {}{at}",
             found.run,
             state.workflow,
             args.from,
@@ -146,9 +146,9 @@ fn say_found(app: &App, args: &Args, found: &[Adoptable], clock: &Arc<dyn Clock>
             ago(last.at, now),
         ));
         app.ui.talk(if found.required {
-            "  the mirror was required: nothing was changed on the cluster of which it does not know"
+            "  the mirror was required: it has every change that was made to the cluster"
         } else {
-            "  the mirror was not required: steps after its end may have changed the cluster"
+            "  the mirror was not required: later steps, unknown here, may have changed the cluster"
         });
     }
 }
@@ -157,7 +157,7 @@ fn say_found(app: &App, args: &Args, found: &[Adoptable], clock: &Arc<dyn Clock>
 fn went_on_elsewhere(app: &App, ownership: &Ownership, found: &Adoptable) -> bool {
     let Some(journal) = ownership.adopted_after(found.run).filter(|journal| *journal != found.journal) else { return false };
     app.ui.talk(&format!(
-        "run {} was adopted into journal {journal} since, whose records are not in this mirror: its steps may have changed the cluster",
+        "run {:#} has since been adopted into journal {journal}, which this mirror does not cover: later steps may have changed the cluster",
         found.run
     ));
     true
@@ -173,20 +173,23 @@ fn of_cluster(app: &App, args: &Args, found: &[Adoptable], cluster: &Cluster) ->
             Some(Err(error)) if args.run.is_some() => return Err(error.into()),
             Some(Err(_)) => {
                 let bound = bound.unwrap_or_default();
-                app.ui.talk(&format!("run {} is left alone: it belongs to cluster {bound}, this is {}", found.run, cluster.id()));
+                app.ui.talk(&format!(
+                    "run {:#} skipped: it belongs to cluster {bound}, not to this one, {}",
+                    found.run,
+                    cluster.id()
+                ));
             }
         }
     }
     if ours.is_empty() {
         let message = format!("no open run in mirror {} belongs to cluster {}", args.from, cluster.id());
-        return Err(Failure::usage(message, "choose the cluster of the run with --context or --kubeconfig"));
+        return Err(Failure::usage(message, "choose the run's cluster with --context or --kubeconfig"));
     }
     Ok(ours)
 }
 
 /// Why a run is paused that may have gone further than its mirror knows.
-const LOOK_FIRST: &str =
-    "adopted from a mirror that does not vouch for what followed: steps after its end may have changed the cluster";
+const LOOK_FIRST: &str = "adopted from a mirror that may lack the last steps: check the cluster for changes they made";
 
 /// How a run came into this journal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -215,7 +218,8 @@ fn take_over(
         Err(ImportError::Journal(error)) => return Err(error.into()),
         Err(error) => {
             intake.give_up()?;
-            let next = format!("`windlass history {run}` shows this journal's; adopt into an empty one with --journal DIR");
+            let next =
+                format!("`windlass history {run:#}` shows what this journal has; to adopt into an empty one, use --journal DIR");
             return Err(Failure::new(Kind::Failed, error.to_string(), next));
         }
     };
@@ -233,7 +237,7 @@ fn take_over(
             append(journal, &history, vec![look_first()], clock)?;
         }
         intake.end()?;
-        app.ui.talk(&format!("run {run} was adopted into this journal before"));
+        app.ui.talk(&format!("run {run:#} was already adopted into this journal"));
         return Ok(if paused || pause { Taken::Paused } else { Taken::Open });
     }
     let from = format!("mirror {} of journal {origin}", args.from);
@@ -244,7 +248,7 @@ fn take_over(
     // In one commit, so that a crash leaves no run that would be driven without a look.
     append(journal, &history, events, clock)?;
     intake.end()?;
-    app.ui.talk(&format!("run {run} is adopted: {} from journal {origin}", words::count(history.len(), "event")));
+    app.ui.talk(&format!("run {run:#} adopted: {} from journal {origin}", words::count(history.len(), "event")));
     Ok(if paused || pause { Taken::Paused } else { Taken::Open })
 }
 

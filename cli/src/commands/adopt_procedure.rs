@@ -5,11 +5,11 @@ use crate::commands::start::{self, Consent};
 use crate::failure::Outcome;
 use crate::procedure::Begun;
 
-/// Go on with a migration that somebody began by hand, on a cluster that no run of windlass knows.
+/// Continue a network migration that was started by hand, without windlass.
 ///
-/// How far it has come is read from the cluster and shown first, with what will be done and what is not done again; what is mixed or
-/// contradicts itself is refused. After that as `windlass start`. A run of windlass itself is not taken over here: `windlass resume`
-/// goes on with it, and `windlass adopt` if its machine is lost.
+/// Reads from the cluster how far the migration is, and shows which steps are left and which are already done. Refuses a cluster
+/// in a mixed or contradictory state. From there on it works like `windlass start`. To continue a run of windlass itself, use
+/// `windlass resume`, or `windlass adopt` if its machine is lost.
 #[derive(clap::Args)]
 #[command(subcommand_value_name = "WORKFLOW", subcommand_help_heading = "Workflows", disable_help_subcommand = true)]
 pub(crate) struct Args {

@@ -2,27 +2,30 @@
 
 use windlass_engine::RunId;
 use windlass_engine::control::{What, text_digest};
+use windlass_engine::view::GateView;
 
 use crate::app::App;
 use crate::books::Books;
 use crate::clock;
 use crate::commands::resume::plan_of;
-use crate::failure::{Exit, Failure, Outcome};
+use crate::failure::{Exit, Failure, Kind, Outcome};
+use crate::target::Target;
 use crate::tell;
+use crate::words;
 
-/// Approve an open gate as it stands; the run goes on at once if a worker drives it.
+/// Approve an open gate. The run continues at once if a worker drives it.
 ///
-/// The approval is recorded with the digest of the text that was shown, and holds for no other text.
+/// The approval is recorded with the digest of the text that was shown, and is valid only for that text.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, or a unique beginning or end of it
-    run: String,
-    /// The gate's name, as `windlass status` shows it
-    gate: String,
-    /// The digest of the text that you approve; refused if the gate asks something else by now
+    /// The run: its id, or a unique prefix or suffix of it [default: the only open run]
+    run: Option<String>,
+    /// The gate's name, as `windlass status` shows it [default: the only open gate, after a confirmation]
+    gate: Option<String>,
+    /// Approve only if the gate's text still has this digest
     #[arg(long, value_name = "DIGEST")]
     digest: Option<String>,
-    /// The digest of the plan that you approve it under; refused if the run follows another plan
+    /// Approve only if the run follows the plan with this digest
     #[arg(long, value_name = "DIGEST")]
     plan: Option<String>,
     /// Why, for the record
@@ -33,31 +36,72 @@ pub(crate) struct Args {
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let dir = app.journal()?;
     let books = Books::open(&dir)?;
-    let run = books.resolve(&args.run)?;
+    let Target { run, part } = Target::of(&books, args.run.as_deref(), args.gate.as_deref())?;
     if let Some(named) = &args.plan {
         same_plan(&books, run, named)?;
     }
-    let read = books.run(run)?;
+    let view = books.run(run)?.view;
+    let gate = match &part {
+        Some(gate) => gate.clone(),
+        None => only_gate(run, view.open_gates(), "approve")?.name.clone(),
+    };
     // The engine refuses a gate that is not open, and says which are.
-    let text = read.view.open_gates().find(|gate| gate.name == args.gate).map(|gate| gate.text.clone());
+    let text = view.open_gates().find(|open| open.name == gate).map(|open| open.text.clone());
     let shown = text.as_deref().map(text_digest);
     if let (Some(text), Some(digest)) = (&text, &shown) {
-        app.ui.talk(&format!("{text}\ndigest {digest}"));
+        app.ui.talk(&format!("{}\ndigest {digest}", words::local_times(text)));
+    }
+    if part.is_none() && args.digest.is_none() {
+        // Nobody has read what was not named.
+        let command = format!("windlass approve {run:#} {gate} --digest {}", shown.as_deref().unwrap_or_default());
+        if !confirms(app, &format!("Approve gate {gate} of run {run:#}? [y/N]"), command).await? {
+            return Ok(Exit::NeedsPerson);
+        }
     }
     let seen = args.digest.map(|digest| digest.trim().to_ascii_lowercase()).or(shown);
-    let what = What::Approve { gate: args.gate.clone(), in_advance: false, seen, plan: args.plan };
+    let what = What::Approve { gate: gate.clone(), in_advance: false, seen, plan: args.plan };
     let told = tell::tell(&dir, &clock::settings(app).clock, tell::request(run, args.reason, what)).await?;
-    app.ui.talk(&format!("gate {} of run {run} is approved; {}", args.gate, told.in_words(run)));
+    app.ui.talk(&format!("run {run:#}: gate {gate} approved"));
+    told.next(app, run);
     Ok(Exit::Done)
+}
+
+/// The gate that is meant where none is named.
+pub(super) fn only_gate<'a>(run: RunId, open: impl Iterator<Item = &'a GateView>, verb: &str) -> Result<&'a GateView, Failure> {
+    let open: Vec<&GateView> = open.collect();
+    match open.as_slice() {
+        [gate] => Ok(gate),
+        [] => Err(Failure::not_found(
+            format!("run {run:#} has no open gate"),
+            format!("`windlass explain {run:#}` says what it is waiting for"),
+        )),
+        [first, ..] => {
+            let names: Vec<&str> = open.iter().map(|gate| gate.name.as_str()).collect();
+            let message = format!("{} gates of run {run:#} are open: {}", names.len(), names.join(", "));
+            Err(Failure::usage(message, format!("windlass {verb} {run:#} {}", first.name)))
+        }
+    }
+}
+
+/// Asks before something that was not named in full. Without a terminal only the full command does it.
+pub(super) async fn confirms(app: &App, question: &str, command: String) -> Result<bool, Failure> {
+    if !app.ui.asks {
+        return Err(Failure::new(Kind::NeedsPerson, "nothing was changed: there is no terminal to confirm on", command));
+    }
+    let agreed = app.ui.agrees(question).await;
+    if !agreed {
+        app.ui.talk("nothing was changed");
+    }
+    Ok(agreed)
 }
 
 fn same_plan(books: &Books, run: RunId, named: &str) -> Result<(), Failure> {
     match plan_of(books, run) {
         Some(plan) if plan.digest == named => Ok(()),
         Some(plan) => Err(Failure::usage(
-            format!("run {run} does not follow plan {named} but plan {}", plan.digest),
-            format!("read it with `windlass history {run}`, then approve with --plan {}", plan.digest),
+            format!("run {run:#} follows plan {}, not {named}", plan.digest),
+            format!("read it with `windlass history {run:#}`, then approve with --plan {}", plan.digest),
         )),
-        None => Err(Failure::usage(format!("no plan is on record for run {run}"), "leave --plan out")),
+        None => Err(Failure::usage(format!("run {run:#} has no recorded plan"), "leave --plan out")),
     }
 }

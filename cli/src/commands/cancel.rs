@@ -4,24 +4,20 @@ use windlass_engine::control::What;
 
 use crate::app::App;
 use crate::books::Books;
-use crate::clock;
-use crate::failure::{Exit, Outcome};
+use crate::failure::Outcome;
 use crate::tell;
 
-/// Cancel a run: what waits is broken off, what it holds is given back, then it ends.
+/// Cancel a run: it stops waiting, reverts its temporary changes and ends.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, or a unique beginning or end of it
-    run: String,
+    /// The run: its id, or a unique prefix or suffix of it [default: the only open run]
+    run: Option<String>,
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let dir = app.journal()?;
-    let run = Books::open(&dir)?.resolve(&args.run)?;
-    let told = tell::tell(&dir, &clock::settings(app).clock, tell::request(run, args.reason, What::Cancel)).await?;
-    app.ui.talk(&format!("run {run} is asked to cancel; {}", told.in_words(run)));
-    Ok(Exit::Done)
+    let run = Books::open(&app.journal()?)?.resolve_or_open(args.run.as_deref())?;
+    tell::carry_out(app, run, args.reason, What::Cancel, "cancellation recorded").await
 }

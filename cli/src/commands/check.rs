@@ -10,12 +10,12 @@ use crate::render::check::{Verdict, table};
 use crate::ui::Format;
 use crate::words;
 
-/// Replay every open run against this binary, to see which would go on and which would park. Changes nothing, takes no lock.
+/// Check whether this version of windlass can continue the open runs. Changes nothing, takes no lock.
 ///
-/// Meant for the evening before an upgrade, with the new binary. Ends with code 3 if a run would park.
+/// Run it with the new version before an upgrade. Ends with code 3 if a run could not continue.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, or a unique beginning or end of it; all open runs if absent
+    /// The run: its id, or a unique prefix or suffix of it [default: all open runs]
     run: Option<String>,
 }
 
@@ -44,20 +44,20 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
 
 fn conclude(app: &App, verdicts: &[Verdict]) -> Outcome {
     if verdicts.is_empty() {
-        app.ui.talk("there is no open run; nothing stands against another windlass");
+        app.ui.talk("no open runs: safe to upgrade windlass");
         return Ok(Exit::Done);
     }
     let runs = words::count(verdicts.len(), "run");
     let bad: Vec<&Verdict> = verdicts.iter().filter(|verdict| !verdict.is_good()).collect();
     let build = env!("CARGO_PKG_VERSION");
     let Some(first) = bad.first() else {
-        app.ui.talk(&format!("{runs} checked; this windlass ({build}) can go on with each: `windlass resume`"));
+        app.ui.talk(&format!("{runs} checked: this version of windlass ({build}) can continue all of them"));
         return Ok(Exit::Done);
     };
     let failure = Failure::new(
         Kind::NeedsPerson,
-        format!("{} of {runs} would park under this windlass ({build}); nothing was changed", bad.len()),
-        format!("`windlass resume {}` with the windlass that recorded it, and this one once it has ended", first.run),
+        format!("{} of {runs} can't continue with this version of windlass ({build}); nothing was changed", bad.len()),
+        format!("finish it with the version that recorded it (`windlass resume {:#}`), then upgrade", first.run),
     );
     Err(failure)
 }

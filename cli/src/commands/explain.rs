@@ -9,19 +9,20 @@ use crate::failure::Outcome;
 use crate::render::explain::explain;
 use crate::ui::Format;
 
-/// Say why a run does not move, with the evidence, and what can be typed.
+/// Explain why a run is stuck, and what you can do about it.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, a unique beginning or end of it, or `latest`
+    /// The run: its id, a unique prefix or suffix of it, or `latest`
     #[arg(default_value = LATEST)]
     run: String,
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let found = Found::look(app, &args.run).await?;
-    let answer = explain(&found.standing());
+    let width = app.ui.out_width().filter(|_| app.ui.format == Format::Table);
+    let answer = explain(&found.standing(), width);
     match app.ui.format {
-        Format::Table => app.ui.data(&answer.text())?,
+        Format::Table => app.ui.data(&answer.text(width))?,
         Format::Json | Format::Yaml => {
             app.ui.value(&json!({"why": answer.headline, "evidence": answer.evidence, "options": answer.options}))?;
         }

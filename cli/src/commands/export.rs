@@ -15,20 +15,20 @@ use crate::plan_file::SigningKey;
 use crate::ui::Ui;
 use crate::words;
 
-/// Write the history of a run as JSON lines that prove themselves: linked, and signed with the key beside the journal.
+/// Export a run's history to a signed file that anyone can verify: JSON lines, signed with this journal's key.
 ///
-/// `windlass verify FILE` checks it and `windlass replay FILE` replays it, on any machine and without this journal. What looks
-/// like a secret (private keys, tokens, passwords) is replaced by a placeholder, the same one wherever the value stands.
+/// `windlass verify FILE` checks it and `windlass replay FILE` replays it, on any machine and without this journal. Values that look
+/// like secrets (private keys, tokens, passwords) are replaced by placeholders, the same value by the same placeholder.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, or a unique beginning or end of it
+    /// The run: its id, or a unique prefix or suffix of it
     run: String,
-    /// The file to write; stdout if absent
+    /// The file to write [default: stdout]
     file: Option<PathBuf>,
-    /// Replace this value, too, wherever it stands; as often as needed
+    /// Also redact this value everywhere; may be repeated
     #[arg(long, value_name = "TEXT")]
     redact: Vec<String>,
-    /// Keep even what looks like a secret
+    /// Keep values that look like secrets
     #[arg(long, conflicts_with = "redact")]
     no_redact: bool,
 }
@@ -50,11 +50,11 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     publish(file, path)?;
     let redacted = match exported.redacted {
         0 => String::new(),
-        some => format!(", something in {some} of them redacted"),
+        some => format!(", {some} of them redacted"),
     };
     let events = usize::try_from(exported.events).unwrap_or(usize::MAX);
     app.ui.talk(&format!("{} written to {}{redacted}", words::count(events, "event"), path.display()));
-    app.ui.talk(&format!("`windlass verify {} --signer {}` proves it on any machine", path.display(), source.key.public()));
+    app.ui.talk(&format!("`windlass verify {} --signer {}` checks it on any machine", path.display(), source.key.public()));
     conclude(exported)
 }
 
@@ -102,7 +102,7 @@ fn publish(file: NamedTempFile, path: &Path) -> Result<(), Failure> {
 }
 
 fn exists(path: &Path) -> Failure {
-    Failure::usage(format!("{} exists already", path.display()), "name another file, or remove this one first")
+    Failure::usage(format!("{} already exists", path.display()), "choose another file, or remove this one first")
 }
 
 /// What could not be read is not in the file, and that is an error.
@@ -115,9 +115,9 @@ fn refused(error: ExportError, path: Option<&Path>) -> Failure {
         ExportError::Write(e) => Failure::io("writing", path.unwrap_or(Path::new("stdout")), &e),
         ExportError::Journal(e) => e.into(),
         ExportError::Unredactable { .. } => {
-            Failure::usage(error.to_string(), "name a longer TEXT, or keep everything with --no-redact and the file to yourself")
+            Failure::usage(error.to_string(), "use a longer TEXT, or --no-redact and keep the file private")
         }
-        ExportError::Redaction(_) => Failure::usage(error.to_string(), "name a value behind --redact"),
+        ExportError::Redaction(_) => Failure::usage(error.to_string(), "give --redact a value"),
         ExportError::Unwritable { .. } => Failure::new(Kind::Failed, error.to_string(), "windlass verify"),
     }
 }

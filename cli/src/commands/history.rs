@@ -1,125 +1,181 @@
 //! `windlass history`
 
+use std::collections::VecDeque;
 use std::path::Path;
 use std::time::Duration;
 
-use windlass_engine::Record;
+use serde_json::Value;
 use windlass_engine::remote::{Remote, Watch};
+use windlass_engine::{Record, Timestamp};
 
 use crate::app::App;
 use crate::archive_file;
 use crate::books::{Books, LATEST, no_such_run};
+use crate::clock;
 use crate::failure::{Exit, Failure, Outcome};
 use crate::render::history::Flattener;
-use crate::render::logbook::Logbook;
+use crate::render::logbook::{Entry, Logbook};
+use crate::since;
 use crate::ui::{Format, Ui};
 
-/// Print what happened to a run: one line a fact for people, one object a line with `-o json`.
+/// Show what happened in a run: one line per event, or with `-o json` one object per line.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, a unique beginning or end of it, or `latest`; or a file that `windlass export` has written
+    /// The run: its id, a unique prefix or suffix of it, or `latest`; or a file that `windlass export` has written
     #[arg(default_value = LATEST)]
     run: String,
-    /// Go on printing until the run ends
+    /// Print new events until the run ends or its worker stops
     #[arg(long, short)]
     follow: bool,
+    /// Only the last N events
+    #[arg(long, short = 'n', value_name = "N")]
+    lines: Option<usize>,
+    /// Only events since this time: 2h, 22:00, 2026-12-22 or "2026-12-22 22:00"
+    #[arg(long, value_name = "TIME")]
+    since: Option<String>,
+    /// Also show deadline checks, digests and developer notes
+    #[arg(long, short)]
+    all: bool,
 }
 
 /// How soon a record of a worker that does not answer is seen.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
+    let since = args.since.as_ref().map(|text| since::parse(text, clock::settings(app).clock.now())).transpose();
+    let since = since.map_err(|e| Failure::usage(e, "windlass history --help"))?;
+    let mut printer = Printer::new(&app.ui, args, since);
     let file = Path::new(&args.run);
     if file.is_file() {
-        return print_file(app, file);
+        return print_file(app, file, printer);
     }
     let books = Books::open(&app.journal()?)?;
     let run = books.resolve(&args.run)?;
-    let mut printer = Printer::new(&app.ui);
     let mut records = books.records_of(run);
-    let mut known = false;
+    let mut ended = None;
     let mut news = News::default();
+    // What a worker recorded before it stopped is read before that is said.
+    let mut is_driven = true;
     loop {
         for record in records.by_ref() {
             let record = record?;
-            known = true;
             printer.print(&app.ui, &record)?;
-            if record.event.ends_run() {
-                return Ok(Exit::Done);
+            ended = Some(record.event.ends_run());
+            // What stands behind the end, perhaps damaged, is of other runs.
+            if ended == Some(true) {
+                break;
             }
         }
-        if !known {
-            return Err(no_such_run(&args.run));
-        }
-        if !args.follow {
+        printer.catch_up(&app.ui)?;
+        let Some(ended) = ended else { return Err(no_such_run(&args.run)) };
+        if !args.follow || ended {
             return Ok(Exit::Done);
         }
+        if !is_driven {
+            app.ui.talk(&format!("run {run:#} is not running\nnext: windlass resume {run:#}"));
+            return Ok(Exit::NeedsPerson);
+        }
         tokio::select! {
-            () = news.wait(&books) => {}
+            driven = news.wait(&books) => is_driven = driven,
             _ = tokio::signal::ctrl_c() => return Ok(Exit::Done),
         }
     }
 }
 
 /// An exported history has no more to it than what stands there.
-fn print_file(app: &App, file: &Path) -> Outcome {
+fn print_file(app: &App, file: &Path, mut printer: Printer) -> Outcome {
     let (_, records) = archive_file::read_all(file)?;
-    let mut printer = Printer::new(&app.ui);
     for record in &records {
         printer.print(&app.ui, record)?;
     }
+    printer.catch_up(&app.ui)?;
     Ok(Exit::Done)
 }
 
-/// Wakes when a worker has done something; looks again after a moment when there is none.
+/// Wakes when a worker has done something.
 #[derive(Default)]
 struct News {
     watch: Option<Watch>,
 }
 
 impl News {
-    async fn wait(&mut self, books: &Books) {
+    /// Waits for news; `false` if there is no worker that could have any.
+    async fn wait(&mut self, books: &Books) -> bool {
         if let Some(watch) = &mut self.watch {
             match tokio::time::timeout(LOOK_AGAIN, watch.next()).await {
                 Ok(Ok(Some(_))) | Err(_) => {}
                 Ok(Ok(None) | Err(_)) => self.watch = None,
             }
-            return;
+            return true;
         }
-        if let Ok(remote) = Remote::connect(&books.dir).await {
-            self.watch = remote.watch().await.ok();
-        }
+        let Ok(remote) = Remote::connect(&books.dir).await else { return false };
+        self.watch = remote.watch().await.ok();
         if self.watch.is_none() {
             tokio::time::sleep(LOOK_AGAIN).await;
         }
+        true
     }
 }
 
-/// Prints one record after the other.
-enum Printer {
+/// Prints one record after the other, from the first one that was asked for.
+struct Printer {
+    form: Form,
+    since: Option<Timestamp>,
+    /// The last ones, while it is not known yet which are the last.
+    kept: Option<(usize, VecDeque<Said>)>,
+}
+
+enum Form {
     Logbook(Box<Logbook>),
-    Json(Flattener),
-    Yaml(Flattener),
+    Objects(Flattener),
+}
+
+/// What a record says, in the form that was asked for.
+enum Said {
+    Entry(Entry),
+    Object(Value),
 }
 
 impl Printer {
-    fn new(ui: &Ui) -> Self {
-        match ui.format {
-            Format::Table => Self::Logbook(Box::new(Logbook::new(ui))),
-            Format::Json => Self::Json(Flattener::default()),
-            Format::Yaml => Self::Yaml(Flattener::default()),
-        }
+    fn new(ui: &Ui, args: &Args, since: Option<Timestamp>) -> Self {
+        let form = match ui.format {
+            Format::Table => Form::Logbook(Box::new(Logbook::new(ui).detailed(args.all))),
+            Format::Json | Format::Yaml => Form::Objects(Flattener::default()),
+        };
+        Self { form, since, kept: args.lines.map(|lines| (lines, VecDeque::new())) }
     }
 
     fn print(&mut self, ui: &Ui, record: &Record) -> Result<(), Failure> {
-        let text = match self {
-            Self::Logbook(logbook) => logbook.lines(record),
-            Self::Json(flattener) => format!("{}\n", flattener.object(record)),
-            Self::Yaml(flattener) => {
-                ui.data("---\n")?;
-                return ui.yaml(&flattener.object(record));
-            }
+        // What is not printed is needed, too, to name what follows.
+        let said = match &mut self.form {
+            Form::Logbook(logbook) => logbook.entry(record).map(Said::Entry),
+            Form::Objects(flattener) => Some(Said::Object(flattener.object(record))),
         };
-        ui.data(&text)
+        let Some(said) = said.filter(|_| self.since.is_none_or(|since| record.at >= since)) else { return Ok(()) };
+        let Some((lines, kept)) = &mut self.kept else { return self.write(ui, said) };
+        kept.push_back(said);
+        if kept.len() > *lines {
+            kept.pop_front();
+        }
+        Ok(())
+    }
+
+    /// Prints what was kept back: everything that there is by now was read.
+    fn catch_up(&mut self, ui: &Ui) -> Result<(), Failure> {
+        let kept = self.kept.take().map(|(_, kept)| kept).unwrap_or_default();
+        kept.into_iter().try_for_each(|said| self.write(ui, said))
+    }
+
+    fn write(&mut self, ui: &Ui, said: Said) -> Result<(), Failure> {
+        match (said, &mut self.form) {
+            (Said::Entry(entry), Form::Logbook(logbook)) => ui.data(&logbook.dated(entry)),
+            (Said::Object(object), _) if ui.format == Format::Yaml => {
+                ui.data("---\n")?;
+                ui.yaml(&object)
+            }
+            (Said::Object(object), _) => ui.data(&format!("{object}\n")),
+            // Entries come from a logbook only.
+            (Said::Entry(_), Form::Objects(_)) => Ok(()),
+        }
     }
 }

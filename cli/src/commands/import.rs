@@ -13,12 +13,12 @@ use crate::intake::Intake;
 use crate::tell;
 use crate::words;
 
-/// Add the history of a finished run to this journal: signed by a known key, nothing in it redacted, all of it or nothing.
+/// Import the exported history of a finished run. It must be complete, unredacted and signed with a known key.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// A file that `windlass export` has written
     file: PathBuf,
-    /// The key of whoever exported it, as they tell it; as often as needed
+    /// Exporter's public key, obtained separately; may be repeated
     #[arg(long, value_name = "KEY")]
     signer: Vec<String>,
 }
@@ -45,8 +45,10 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     };
     Box::new(journal).close()?;
     match taken {
-        0 => app.ui.talk(&format!("run {run} is in this journal already, all of it")),
-        new => app.ui.talk(&format!("run {run}: {} taken in; `windlass history {run}` prints them", words::count(new, "event"))),
+        0 => app.ui.talk(&format!("run {run:#} is already in this journal")),
+        new => {
+            app.ui.talk(&format!("run {run:#}: {} imported; `windlass history {run:#}` shows them", words::count(new, "event")))
+        }
     }
     Ok(Exit::Done)
 }
@@ -56,20 +58,20 @@ fn refuse(app: &App, args: &Args, archive: &Archive) -> Result<(), Failure> {
     let name = args.file.display();
     Trust::of(app, archive, &args.signer)?.demand(&args.file, archive, "import")?;
     if let Some(damage) = &archive.damage {
-        let message = format!("{name} ends where its journal could not be read any more: {damage}");
-        return Err(Failure::usage(message, "import it from a copy of that journal that is whole"));
+        let message = format!("{name} is incomplete, its journal was damaged: {damage}");
+        return Err(Failure::usage(message, "export it again from an undamaged copy of that journal"));
     }
     if let Some(first) = archive.redacted.first() {
-        let message = format!("{name} is redacted, first in event {first}; a journal has what happened");
-        return Err(Failure::usage(message, "have it exported with `windlass export RUN FILE --no-redact`"));
+        let message = format!("{name} is redacted (first in event {first}), and a journal takes complete histories only");
+        return Err(Failure::usage(message, "export it again with `windlass export RUN FILE --no-redact`"));
     }
     if let Some(event) = archive.beyond {
-        let message = format!("event {event} of {name} says more than this windlass would keep; a newer one wrote it");
+        let message = format!("event {event} of {name} has fields that this windlass does not know; a newer version wrote it");
         return Err(Failure::usage(message, format!("import it with windlass {} or newer", archive.build)));
     }
     if !archive.ended {
-        let message = format!("run {} in {name} has not ended; two journals must not drive one run", archive.run);
-        return Err(Failure::usage(message, "`windlass adopt --from MIRROR` takes an open run over"));
+        let message = format!("run {:#} in {name} has not ended, and only one journal may drive a run", archive.run);
+        return Err(Failure::usage(message, "to take over an open run, use `windlass adopt --from MIRROR`"));
     }
     Ok(())
 }
@@ -77,9 +79,9 @@ fn refuse(app: &App, args: &Args, archive: &Archive) -> Result<(), Failure> {
 fn refused(file: &Path, archive: &Archive, error: &ImportError) -> Failure {
     let message = format!("{}: {error}", file.display());
     match error {
-        ImportError::Differs { .. } => Failure::usage(message, format!("compare it with `windlass history {}`", archive.run)),
+        ImportError::Differs { .. } => Failure::usage(message, format!("compare it with `windlass history {:#}`", archive.run)),
         ImportError::Empty | ImportError::NoHistory { .. } | ImportError::Journal(_) => {
-            Failure::new(Kind::Damaged, message, "have it exported again where its journal is")
+            Failure::new(Kind::Damaged, message, "export it again from its journal")
         }
     }
 }

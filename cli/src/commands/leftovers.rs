@@ -9,7 +9,7 @@ use crate::failure::{Exit, Outcome};
 use crate::render::leftovers::{Leftover, text};
 use crate::ui::Format;
 
-/// List the temporary changes that are out: what runs hold now, and what ended runs could not give back.
+/// List temporary changes that have not been reverted: those of open runs, and those that ended runs left behind.
 #[derive(clap::Args)]
 pub(crate) struct Args {}
 
@@ -30,7 +30,7 @@ pub(crate) fn run(app: &App, _: &Args) -> Outcome {
         Format::Json | Format::Yaml => app.ui.value(&leftovers)?,
     }
     if leftovers.is_empty() && damage.is_none() {
-        app.ui.talk("nothing is out: every temporary change on record was given back");
+        app.ui.talk("no temporary changes are left");
     }
     match damage {
         Some(damage) => Err(damage.into()),
@@ -38,7 +38,7 @@ pub(crate) fn run(app: &App, _: &Args) -> Outcome {
     }
 }
 
-/// What an ended run left and a later one took over is that one's to give back.
+/// What an ended run left and a later one took over is that one's to revert.
 fn forget_taken_over(books: &Books, runs: &mut [OpenRun]) {
     let holders = books.last_holders(runs);
     for run in runs.iter_mut().filter(|run| run.ended.is_some()) {

@@ -1,45 +1,145 @@
 //! `windlass list`
 
-use windlass_engine::journal::JournalReader;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use windlass_engine::journal::{JournalError, JournalReader, LockOwner};
+use windlass_engine::{OpenRun, RunId};
 
 use crate::app::App;
-use crate::books::Books;
+use crate::books::{Books, Runs, is_interrupted};
 use crate::failure::{Exit, Outcome};
-use crate::render::list::{Row, table};
+use crate::live::Screen;
+use crate::render::list::{Item, table};
 use crate::ui::Format;
 
-/// List the runs of the journal, oldest first.
+/// List the runs, the newest last.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Only runs that have not ended
     #[arg(long)]
     open: bool,
+    /// Also list older runs that have ended; a terminal hides them by default
+    #[arg(long, short, conflicts_with = "open")]
+    all: bool,
+    /// Keep the list up to date until Ctrl-C
+    #[arg(long, short)]
+    watch: bool,
 }
+
+/// So many of the runs that have ended are shown on a terminal.
+const RECENT: usize = 10;
+
+/// How often a list that is watched is read again.
+const REFRESH: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let dir = app.journal()?;
-    if matches!(JournalReader::open(&dir), Err(windlass_engine::journal::JournalError::Missing { .. })) {
+    if matches!(JournalReader::open(&dir), Err(JournalError::Missing { .. })) {
         if app.ui.format != Format::Table {
-            app.ui.value(&Vec::<Row>::new())?;
+            app.ui.value(&Vec::<Item>::new())?;
         }
-        app.ui.talk(&format!("there is no journal at {} yet; `windlass start` makes one", dir.display()));
+        app.ui.talk(&format!("there is no journal at {} yet; `windlass start` creates one", dir.display()));
         return Ok(Exit::Done);
     }
     let books = Books::open(&dir)?;
-    let mut read = books.runs();
-    read.runs.retain(|run| !args.open || run.ended.is_none());
+    if args.watch {
+        return watch(app, args, &books).await;
+    }
+    let list = List::read(app, args, &books).await;
     match app.ui.format {
         Format::Table => {
-            let worker = books.worker().await;
-            app.ui.data(&table(&read.runs, worker.as_ref(), app.ui.out_width()))?;
-            if worker.is_none() && read.runs.iter().any(|run| run.ended.is_none()) {
-                app.ui.talk("no worker drives this journal; `windlass resume` goes on with its open runs");
-            }
+            app.ui.data(&list.table(app.ui.out_width()))?;
+            list.notes().iter().for_each(|note| app.ui.talk(note));
         }
-        Format::Json | Format::Yaml => app.ui.value(&read.runs.iter().map(Row::of).collect::<Vec<_>>())?,
+        Format::Json | Format::Yaml => app.ui.value(&list.rows())?,
     }
-    match read.damage {
+    match list.read.damage {
         Some(damage) => Err(damage.into()),
         None => Ok(Exit::Done),
     }
+}
+
+/// Prints the list again whenever it changes, in place on a terminal.
+async fn watch(app: &App, args: &Args, books: &Books) -> Outcome {
+    let mut screen = (app.ui.format == Format::Table && app.ui.draws && app.ui.out_width().is_some()).then(Screen::new);
+    let mut last = String::new();
+    loop {
+        let list = List::read(app, args, books).await;
+        let text = match app.ui.format {
+            Format::Table => list.table(app.ui.out_width()),
+            Format::Json | Format::Yaml => serde_json::to_string(&list.rows()).unwrap_or_default(),
+        };
+        if let Some(screen) = &mut screen {
+            let canvas = screen.canvas(&app.ui);
+            let lines: Vec<String> = text.lines().map(str::to_owned).chain(list.notes()).collect();
+            // The newest are last, and the header stays.
+            let hidden = (lines.len() + 1).saturating_sub(canvas.height);
+            let (header, rest) = lines.split_at(lines.len().min(1));
+            screen.draw([header, &rest[hidden.min(rest.len())..]].concat());
+        } else if text != last {
+            match app.ui.format {
+                Format::Table => app.ui.data(&text)?,
+                Format::Json | Format::Yaml => app.ui.value(&list.rows())?,
+            }
+        }
+        last = text;
+        if let Some(damage) = list.read.damage {
+            return Err(damage.into());
+        }
+        tokio::select! {
+            () = tokio::time::sleep(REFRESH) => {}
+            _ = tokio::signal::ctrl_c() => return Ok(Exit::Done),
+        }
+    }
+}
+
+/// The runs that are shown.
+struct List {
+    read: Runs,
+    worker: Option<LockOwner>,
+    folded: usize,
+}
+
+impl List {
+    async fn read(app: &App, args: &Args, books: &Books) -> Self {
+        let mut read = books.runs();
+        read.runs.retain(|run| !args.open || run.ended.is_none());
+        // Programs and files get everything.
+        let folds = !args.all && app.ui.format == Format::Table && app.ui.out_width().is_some();
+        let folded = if folds { fold(&mut read.runs, RECENT) } else { 0 };
+        Self { read, worker: books.worker().await, folded }
+    }
+
+    fn table(&self, width: Option<usize>) -> String {
+        table(&self.read.runs, self.worker.as_ref(), width)
+    }
+
+    fn rows(&self) -> Vec<Item> {
+        self.read.runs.iter().map(|run| Item::of(run, self.worker.as_ref())).collect()
+    }
+
+    fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        if self.folded > 0 {
+            notes.push(format!("{} older runs not shown; `windlass list --all` shows them", self.folded));
+        }
+        let open = self.read.runs.iter().any(|run| run.ended.is_none());
+        match &self.worker {
+            Some(owner) if open => notes.push(format!("worker: pid {} on {}", owner.pid, owner.host)),
+            None if self.read.runs.iter().any(|run| is_interrupted(run, None)) => {
+                notes.push("next: `windlass resume` continues the interrupted runs".to_owned());
+            }
+            Some(_) | None => {}
+        }
+        notes
+    }
+}
+
+/// Leaves out the older runs that have ended; how many.
+fn fold(runs: &mut Vec<OpenRun>, recent: usize) -> usize {
+    let ended: Vec<RunId> = runs.iter().filter(|run| run.ended.is_some()).map(|run| run.run).collect();
+    let old: BTreeSet<RunId> = ended[..ended.len().saturating_sub(recent)].iter().copied().collect();
+    runs.retain(|run| !old.contains(&run.run));
+    old.len()
 }

@@ -4,20 +4,25 @@ use windlass_engine::Json;
 use windlass_engine::control::What;
 
 use crate::app::App;
+use crate::books::Books;
 use crate::failure::{Failure, Outcome};
+use crate::target::Target;
 use crate::tell;
 
-/// Attest that a step is done, with the evidence; the run goes on as if it had done it itself.
+/// Record that a step was done by hand, with the evidence; the run continues with the next one.
 #[derive(clap::Args)]
+#[command(override_usage = "windlass mark-done [OPTIONS] [RUN] <STEP> --evidence <TEXT> --reason <TEXT>")]
 pub(crate) struct Args {
-    /// The run: its id, or a unique beginning or end of it
+    /// The run: its id, or a unique prefix or suffix of it; may be left out if one run is open
+    #[arg(value_name = "RUN")]
     run: String,
     /// The step: its number as `windlass status` shows it, or its activity if only one such step is open
-    step: String,
-    /// What shows that it is done
+    #[arg(value_name = "STEP")]
+    step: Option<String>,
+    /// How you know that the step is done
     #[arg(long, value_name = "TEXT")]
     evidence: String,
-    /// The step's result as JSON, where it can't be assumed
+    /// Result of the step as JSON, if later steps need it
     #[arg(long, value_name = "JSON")]
     result: Option<String>,
     /// Why, for the record
@@ -27,11 +32,13 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let output = args.result.as_deref().map(json).transpose()?;
-    let what = What::MarkDone { step: args.step.clone(), evidence: args.evidence, output };
-    tell::carry_out(app, &args.run, Some(args.reason), what, &format!("step {} counts as done", args.step)).await
+    let (run, step) = Target::step(&Books::open(&app.journal()?)?, &args.run, args.step.as_deref())?;
+    let done = format!("step {step} marked as done");
+    let what = What::MarkDone { step, evidence: args.evidence, output };
+    tell::carry_out(app, run, Some(args.reason), what, &done).await
 }
 
 fn json(text: &str) -> Result<Json, Failure> {
     serde_json::from_str(text)
-        .map_err(|e| Failure::usage(format!("--result is no JSON: {e}"), "quote it as one word, as in: --result '{}'"))
+        .map_err(|e| Failure::usage(format!("--result is not valid JSON: {e}"), "quote it as one word, as in: --result '{}'"))
 }

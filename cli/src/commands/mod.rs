@@ -5,12 +5,15 @@ mod adopt_procedure;
 mod approve;
 mod cancel;
 mod check;
+mod completion;
+mod config;
 mod explain;
 mod export;
 mod history;
 mod import;
 mod leftovers;
 mod list;
+mod man;
 mod mark_done;
 mod note;
 mod pause;
@@ -31,80 +34,95 @@ mod start;
 mod status;
 mod unpause;
 mod verify;
+mod version;
 
 use clap::Subcommand;
 
 use crate::app::App;
 use crate::failure::Outcome;
 
-/// The commands, in the order of the help.
+/// The commands. `help.rs` groups them.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Run a workflow on a simulated cluster, fast-forward
-    Rehearse(rehearse::Args),
-    /// Show what a workflow would do on this cluster; change nothing
-    Plan(plan::Args),
-    /// Check what can stop a workflow on this cluster, and predict every drain; change nothing
+    /// Check what could stop a workflow; change nothing
     Preflight(preflight::Args),
-    /// Plan, confirm, create a run and drive it here; Ctrl-C leaves it resumable
+    /// Show what a workflow would do; change nothing
+    Plan(plan::Args),
+    /// Print the minimum RBAC that a workflow needs
+    Rbac(rbac::Args),
+    /// Plan, ask, and run a workflow; Ctrl-C leaves it resumable
     Start(start::Args),
-    /// Drive open runs from where they are
+    /// Continue open runs where they stopped
     Resume(resume::Args),
-    /// Take over the runs of a lost machine from its mirror, and drive them on
+    /// Continue the runs of a lost machine from their mirror
     Adopt(adopt::Args),
-    /// Go on with a migration that somebody began by hand, without a run
+    /// Continue a network migration that was started by hand
     AdoptProcedure(adopt_procedure::Args),
     /// List the runs
+    #[command(alias = "ls")]
     List(list::Args),
     /// Show where a run stands and what it waits for
     Status(status::Args),
-    /// Print what happened to a run, as a logbook
-    History(history::Args),
-    /// Say why a run does not move, and what can be done
+    /// Explain why a run is stuck, and what you can do
     Explain(explain::Args),
-    /// List the temporary changes that are out
+    /// Print the history of a run
+    History(history::Args),
+    /// List temporary changes that have not been reverted
     Leftovers(leftovers::Args),
-    /// Approve an open gate of a run
+    /// Approve an open gate
     Approve(approve::Args),
-    /// Reject an open gate of a run
+    /// Reject an open gate, which ends the run
     Reject(reject::Args),
-    /// Cancel a run: it gives back what it holds and ends
-    Cancel(cancel::Args),
-    /// Let nothing new begin in a run; what is in flight finishes
+    /// Pause a run: running steps finish, no new ones start
     Pause(pause::Args),
-    /// Let a paused run go on
+    /// Let a paused run continue
     Unpause(unpause::Args),
-    /// Try a step of a run again at once
-    Retry(retry::Args),
-    /// Let a step count as done although it was not
-    Skip(skip::Args),
-    /// Attest that a step is done
-    MarkDone(mark_done::Args),
-    /// Set how long an attempt of a step may take
-    SetTimeout(set_timeout::Args),
-    /// Write something into the logbook of a run
+    /// Revert the temporary changes of a run, then end it
+    Cancel(cancel::Args),
+    /// Add a note to the history of a run
     Note(note::Args),
-    /// Replay every open run against this binary; change nothing
-    Check(check::Args),
-    /// Check every record of the journal, or an exported history
-    Verify(verify::Args),
-    /// Keep what is good of a damaged journal, and move the rest aside
-    Repair(repair::Args),
-    /// Write the history of a run to a file that proves itself
-    Export(export::Args),
-    /// Replay an exported history against this binary
-    Replay(replay::Args),
-    /// Add an exported history of a finished run to this journal
-    Import(import::Args),
-    /// Serve a simulated cluster for kubectl and for trials
+    /// Retry a step now
+    Retry(retry::Args),
+    /// Mark a step as done without running it
+    Skip(skip::Args),
+    /// Record that a step was done by hand, with evidence
+    MarkDone(mark_done::Args),
+    /// Set the timeout of a step
+    SetTimeout(set_timeout::Args),
+    /// Rehearse a workflow on a simulated cluster, in seconds
+    Rehearse(rehearse::Args),
+    /// Serve a simulated cluster for practice with kubectl
     Sim(sim::Args),
-    /// Write down the shape of the cluster, without secrets, to rehearse on
+    /// Export the cluster's layout (no secrets) for rehearsals
     Snapshot(snapshot::Args),
-    /// Print the least permissions that a workflow needs
-    Rbac(rbac::Args),
+    /// Check that this version can continue every open run
+    Check(check::Args),
+    /// Verify every record of the journal, or an exported file
+    Verify(verify::Args),
+    /// Salvage the valid part of a damaged journal
+    Repair(repair::Args),
+    /// Export the history of a run to a signed file
+    Export(export::Args),
+    /// Replay an exported history with this version
+    Replay(replay::Args),
+    /// Import the exported history of a finished run
+    Import(import::Args),
+    /// Show the config file and what it sets
+    Config(config::Args),
+    /// Print the completion script for a shell
+    Completion(completion::Args),
+    /// Write the man pages to a directory
+    Man(man::Args),
+    /// Print the version
+    Version,
 }
 
 impl Command {
+    /// Whether it makes a plan, which defaults of the config file are part of.
+    pub(crate) const fn plans(&self) -> bool {
+        matches!(self, Self::Preflight(_) | Self::Plan(_) | Self::Start(_) | Self::AdoptProcedure(_) | Self::Rehearse(_))
+    }
+
     /// Carries the command out.
     pub(crate) async fn run(self, app: &App) -> Outcome {
         match self {
@@ -139,6 +157,10 @@ impl Command {
             Self::Sim(args) => sim::run(app, &args).await,
             Self::Snapshot(args) => snapshot::run(app, &args).await,
             Self::Rbac(args) => rbac::run(app, &args),
+            Self::Config(args) => config::run(app, &args),
+            Self::Completion(args) => completion::run(app, &args),
+            Self::Man(args) => man::run(app, &args),
+            Self::Version => version::run(app),
         }
     }
 }

@@ -3,19 +3,25 @@
 use windlass_engine::control::What;
 
 use crate::app::App;
-use crate::failure::Outcome;
+use crate::books::Books;
+use crate::failure::{Failure, Outcome};
+use crate::target::Target;
 use crate::tell;
 
-/// Write something into the logbook of a run.
+/// Add a note to the history of a run.
 #[derive(clap::Args)]
+#[command(override_usage = "windlass note [OPTIONS] [RUN] <TEXT>")]
 pub(crate) struct Args {
-    /// The run: its id, or a unique beginning or end of it
+    /// The run: its id, or a unique prefix or suffix of it; may be left out if one run is open
+    #[arg(value_name = "RUN")]
     run: String,
-    /// What to remember
+    /// The note
     #[arg(value_name = "TEXT")]
-    text: String,
+    text: Option<String>,
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    tell::carry_out(app, &args.run, None, What::Note { text: args.text }, "noted").await
+    let Target { run, part } = Target::of(&Books::open(&app.journal()?)?, Some(&args.run), args.text.as_deref())?;
+    let text = part.ok_or_else(|| Failure::usage("the note has no text", format!("windlass note {run:#} '…'")))?;
+    tell::carry_out(app, run, None, What::Note { text }, "note added").await
 }

@@ -3,19 +3,22 @@
 use windlass_engine::control::What;
 
 use crate::app::App;
+use crate::books::Books;
 use crate::failure::Outcome;
 use crate::tell;
 
-/// Let nothing new begin in a run, not even another attempt; what is in flight finishes and is recorded.
+/// Pause a run: running steps finish, no new steps or attempts start.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, or a unique beginning or end of it
-    run: String,
+    /// The run: its id, or a unique prefix or suffix of it [default: the only open run]
+    run: Option<String>,
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]
     reason: String,
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    tell::carry_out(app, &args.run, Some(args.reason), What::Pause, "the run is paused").await
+    let run = Books::open(&app.journal()?)?.resolve_or_open(args.run.as_deref())?;
+    let done = format!("paused; `windlass unpause {run:#}` lifts the pause");
+    tell::carry_out(app, run, Some(args.reason), What::Pause, &done).await
 }

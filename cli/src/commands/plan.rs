@@ -7,14 +7,16 @@ use windlass_workflows::PlanFile;
 
 use crate::app::App;
 use crate::clock;
-use crate::failure::{Exit, Failure, Outcome};
+use crate::failure::{Exit, Failure, Kind, Outcome};
+use crate::open_run::{self, OpenHere};
 use crate::plan_file::{self, SigningKey};
-use crate::procedure::{self, Procedure};
+use crate::procedure::{Prepared, Procedure};
 use crate::progress::Reading;
+use crate::render::plan::Layout;
 use crate::ui::Format;
 use crate::{render, tell, words};
 
-/// Resolve every fact, check the cluster, estimate the time; change nothing.
+/// Show what a workflow would do on this cluster, and how long it takes. Changes nothing.
 #[derive(clap::Args)]
 #[command(subcommand_value_name = "WORKFLOW", subcommand_help_heading = "Workflows", disable_help_subcommand = true)]
 pub(crate) struct Args {
@@ -23,10 +25,10 @@ pub(crate) struct Args {
     /// Sign the plan and write it to this file, for `windlass start --plan FILE`
     #[arg(long, value_name = "FILE", global = true)]
     out: Option<PathBuf>,
-    /// How long the file may be carried out
+    /// How long the plan file stays valid
     #[arg(long, value_name = "DURATION", default_value = "7d", global = true)]
     valid: String,
-    /// Print the exact requests of each step, too
+    /// List every step with its exact requests
     #[arg(long, global = true)]
     requests: bool,
 }
@@ -39,16 +41,29 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     }
     let settings = clock::settings(app);
     let clock = settings.clock.clone();
-    let cluster = procedure::connect(app, settings).await?;
+    let (cluster, open) = open_run::connect_and_say(app, settings).await?;
+    // What is wrong with the command line is not because of an open run.
+    args.workflow.input()?;
+    let explained = |failure| match &open {
+        Some(open) => open.explains(failure),
+        None => failure,
+    };
     let reading = Reading::of(&cluster, &app.ui);
-    let prepared = args.workflow.prepare(&cluster, &clock).await?;
+    let prepared = args.workflow.prepare(&cluster, &clock).await.map_err(explained)?;
     drop(reading);
+    let Prepared { plan, outline, .. } = &prepared;
     match app.ui.format {
-        Format::Table if args.requests => app.ui.data(&render::plan::text_with_requests(&prepared.plan))?,
-        Format::Table => app.ui.data(&render::plan::text(&prepared.plan))?,
-        Format::Json | Format::Yaml => app.ui.value(&prepared.plan)?,
+        Format::Table => {
+            let (width, open_run) = (app.ui.out_width(), open.as_ref().map(OpenHere::id));
+            let layout = Layout { width, in_full: args.requests, requests: args.requests, open_run };
+            app.ui.data(&render::plan::text(plan, outline, layout))?;
+        }
+        Format::Json | Format::Yaml => app.ui.value(&render::plan::value(plan, outline).map_err(|e| unwritable(&e))?)?,
     }
-    prepared.refuse_blocked()?;
+    prepared.refuse_blocked_as_printed().map_err(|failure| match &open {
+        Some(open) => open.blocks(&prepared.plan.workflow),
+        None => failure,
+    })?;
     if let Some(path) = &args.out {
         let dir = app.journal()?;
         let key = SigningKey::of(&dir)?;
@@ -56,7 +71,12 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         plan_file::write(file, path, &key)?;
         let path = path.display();
         app.ui.talk(&format!("plan {} is in {path}, signed with your key {}", prepared.plan.digest, key.public()));
-        app.ui.talk(&format!("windlass start --plan {path}"));
+        app.ui.talk("To start it from another machine, a colleague needs that key. Send it separately from the file.");
+        app.ui.talk(&format!("next: windlass start --plan {path}"));
     }
     Ok(Exit::Done)
+}
+
+fn unwritable(error: &serde_json::Error) -> Failure {
+    Failure::new(Kind::Failed, format!("the plan can't be written as JSON: {error}"), "leave out -o")
 }

@@ -5,12 +5,14 @@ use windlass_activities::preflight::PreflightReport;
 use crate::app::App;
 use crate::clock;
 use crate::failure::{Exit, Failure, Kind, Outcome};
-use crate::procedure::{self, Procedure};
+use crate::open_run;
+use crate::procedure::Procedure;
 use crate::progress::Reading;
 use crate::render;
 use crate::ui::Format;
+use crate::words;
 
-/// Check everything that can stop the workflow, and predict every drain. Asks nobody, changes nothing. Exit code 1 if something blocks.
+/// Check whether a workflow can start on this cluster, and predict how each node drains. Changes nothing; exits with code 1 if a check fails.
 #[derive(clap::Args)]
 #[command(subcommand_value_name = "WORKFLOW", subcommand_help_heading = "Workflows", disable_help_subcommand = true)]
 pub(crate) struct Args {
@@ -21,19 +23,22 @@ pub(crate) struct Args {
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let settings = clock::settings(app);
     let clock = settings.clock.clone();
-    let cluster = procedure::connect(app, settings).await?;
+    let (cluster, open) = open_run::connect_and_say(app, settings).await?;
     let reading = Reading::of(&cluster, &app.ui);
-    let report = args.workflow.preflight(&cluster, &clock).await?;
+    let mut report = args.workflow.preflight(&cluster, &clock).await?;
     drop(reading);
+    open.iter().for_each(|open| open.explains_checks(&mut report));
     match app.ui.format {
-        Format::Table => app.ui.data(&render::preflight::text(&report, app.ui.out_width()))?,
+        Format::Table => app.ui.data(&render::preflight::text(&report, app.ui.out_width(), app.ui.verbose()))?,
         Format::Json | Format::Yaml => app.ui.value(&report)?,
     }
     blocked(&report).map_or(Ok(Exit::Done), Err)
 }
 
+/// The failed checks, by the names that `--accept-check` takes.
 fn blocked(report: &PreflightReport) -> Option<Failure> {
     let ids: Vec<&str> = report.blockers().map(|check| check.id.as_str()).collect();
-    let message = format!("the cluster is not fit for it: {}", ids.join(", "));
-    (!ids.is_empty()).then(|| Failure::new(Kind::Failed, message, "do what each check that blocks says, then look again; one that does no harm here: --accept-check CHECK --reason TEXT"))
+    let message = format!("{} failed: {}", words::count(ids.len(), "check"), ids.join(", "));
+    let next = "follow the advice under each, then run preflight again (--accept-check CHECK --reason TEXT accepts one)";
+    (!ids.is_empty()).then(|| Failure::new(Kind::Failed, message, next))
 }

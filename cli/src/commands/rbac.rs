@@ -2,8 +2,8 @@
 
 use windlass_activities::admin_ack::{AcknowledgeGate, ReadGates};
 use windlass_activities::canary::{
-    AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered, ChooseWaves, CordonNode, CreateWavePool,
-    DeleteWavePool, DrainNode, LabelWave, ReadWave, UncordonNode, UnlabelWave,
+    AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered, ChooseWaves, CordonNode, CreateWavePool,
+    DeleteWavePool, DrainNode, FindLeftWaves, LabelWave, ReadWave, UncordonNode, UnlabelWave,
 };
 use windlass_activities::channel::{AwaitUpdatesRetrieved, SetChannel};
 use windlass_activities::credentials::{AwaitCredentialsUpgradeable, CheckCredentialFiles, ReadCredentials, SetUpgradeableTo};
@@ -57,7 +57,7 @@ use crate::mirror::CLUSTER;
 use crate::ui::Format;
 
 /// What every update does on a cluster, its plan included. What reaches no cluster needs no permission: windows, probes, ccoctl.
-const UPDATE: [ActivityName; 44] = [
+const UPDATE: [ActivityName; 46] = [
     ReadInventory::NAME,
     ReadEstimates::NAME,
     Preflight::NAME,
@@ -96,6 +96,8 @@ const UPDATE: [ActivityName; 44] = [
     AwaitWaveFormed::NAME,
     AwaitWaveHealthy::NAME,
     ReadWave::NAME,
+    FindLeftWaves::NAME,
+    AdoptWave::NAME,
     UnlabelWave::NAME,
     AwaitWaveDissolved::NAME,
     DeleteWavePool::NAME,
@@ -124,7 +126,8 @@ const OVN_CENTRAL: [ActivityName; 15] = [
 ];
 
 /// What the migrations of the network run.
-const NETWORK: [ActivityName; 33] = [
+const NETWORK: [ActivityName; 34] = [
+    ReadEstimates::NAME,
     CheckMigration::NAME,
     AwaitEgress::NAME,
     BackUpHostPolicies::NAME,
@@ -182,22 +185,22 @@ const CONNECT: Permission =
 /// A cluster that is not OpenShift's is known by its namespace `kube-system`.
 const IDENTIFY: Permission = Permission { verb: "get", group: "", resource: "namespaces", namespace: None };
 
-/// Print the least permissions that a workflow needs, ready for `oc apply`.
+/// Print the minimum RBAC that a workflow needs, ready for `oc apply`.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The workflow, or `snapshot` for what `windlass snapshot` reads
     #[arg(default_value = EUS_UPDATE)]
     workflow: String,
-    /// With what `--mirror cluster` needs, and `adopt --from cluster`; every other mirror needs nothing of the cluster
+    /// Add what `--mirror cluster` and `adopt --from cluster` need; other mirrors need no permissions
     #[arg(long, value_name = "cluster", value_parser = [CLUSTER], hide_possible_values = true)]
     mirror: Option<String>,
-    /// Bind the roles to this user, too; as `oc whoami` names them
+    /// Also bind the roles to this user, as shown by `oc whoami`
     #[arg(long, value_name = "USER")]
     to_user: Vec<String>,
-    /// Bind the roles to this group, too
+    /// Also bind the roles to this group
     #[arg(long, value_name = "GROUP")]
     to_group: Vec<String>,
-    /// Bind the roles to this service account, too
+    /// Also bind the roles to this service account
     #[arg(long, value_name = "NAMESPACE:NAME", value_parser = service_account)]
     to_serviceaccount: Vec<Grantee>,
 }
@@ -231,7 +234,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         SNAPSHOT => KINDS.iter().flat_map(reads).chain([CONNECT]).collect(),
         other => {
             let known = windlass_workflows::CATALOGUE.iter().map(|(name, _, _)| *name).collect::<Vec<_>>();
-            let message = format!("there is no workflow {other}; there is {}, {SNAPSHOT}", known.join(", "));
+            let message = format!("there is no workflow {other}; choose one of {}, {SNAPSHOT}", known.join(", "));
             return Err(Failure::usage(message, format!("windlass rbac {}", known.first().unwrap_or(&EUS_UPDATE))));
         }
     };
@@ -252,7 +255,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         }
     }
     if grantees.is_empty() {
-        app.ui.talk("these roles are not bound to anybody yet; --to-user, --to-group or --to-serviceaccount add the bindings");
+        app.ui.talk("these roles are not bound yet; add the bindings with --to-user, --to-group or --to-serviceaccount");
     }
     Ok(Exit::Done)
 }

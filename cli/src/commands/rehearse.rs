@@ -17,6 +17,7 @@ use crate::commands::start::{create, told_plan};
 use crate::drive::{Drive, Driven};
 use crate::failure::{Exit, Failure, Outcome};
 use crate::procedure::{COPIES, Prepared, Procedure};
+use crate::render::plan::{self, Layout};
 use crate::render::rehearsal::{Before, Rehearsal};
 use crate::simulation::{self, ShapeArgs, SimulatedTime, cloud_access};
 use crate::ui::Format;
@@ -29,15 +30,18 @@ pub(crate) struct Args {
     workflow: Procedure,
     #[command(flatten)]
     shape: ShapeArgs,
-    /// Simulated seconds in a second [default: as fast as it goes]
-    #[arg(long, value_name = "FACTOR", global = true)]
+    /// Speed-up factor: simulated seconds per real second [default: as fast as possible]
+    #[arg(long, value_parser = simulation::speed, value_name = "FACTOR", global = true)]
     speed: Option<f64>,
-    /// Ask at the gates, which are approved in advance otherwise
+    /// Prompt at gates [default: approve them all]
     #[arg(long, global = true)]
     ask: bool,
 }
 
 pub(crate) async fn run(app: &App, mut args: Args) -> Outcome {
+    if let Some(help) = args.shape.faults_help() {
+        return app.ui.data(&help).map(|()| Exit::Done);
+    }
     if args.speed.is_none() {
         tokio::time::pause();
     }
@@ -57,7 +61,8 @@ pub(crate) async fn run(app: &App, mut args: Args) -> Outcome {
     let prepared = args.workflow.prepare(&cluster, &clock).await?;
     prepared.refuse_blocked()?;
     let run = rehearsal_id(&clock, args.shape.seed());
-    app.ui.talk(&format!("rehearsing {} on a simulated cluster, run {run}", args.workflow.name()));
+    let log = if args.speed.is_none() && !app.ui.draws && !app.ui.verbose() { " (-v prints the log)" } else { "" };
+    app.ui.talk(&format!("rehearsing {} on a simulated cluster{log}", args.workflow.name()));
     let driven = rehearse(app, &args, &prepared, &cluster, &clock, run, dir.clone()).await?;
     let exit = driven.conclude_one(app, run);
     report(app, &prepared.plan, (&sim, &baseline), run, dir, exit).await
@@ -86,7 +91,7 @@ async fn rehearse(
         run,
         by: by.clone(),
         reason: None,
-        what: told_plan(&prepared.plan, &crate::render::plan::text(&prepared.plan), None)?,
+        what: told_plan(&prepared.plan, &plan::text(&prepared.plan, &prepared.outline, Layout::default()), None)?,
     };
     let requests = vec![Request { run, by, reason: None, what: start }, told];
     let journal = create(DiskJournal::open(&dir, clock, JournalOptions::default())?, requests, clock)?;
@@ -94,7 +99,7 @@ async fn rehearse(
     let mut ui = app.ui.clone();
     // Only --ask leaves a gate open on purpose; a person at the keyboard is asked at those that nobody foresaw, too.
     ui.asks = ui.asks && args.ask;
-    let app = App { ui, global: app.global.clone() };
+    let app = App { ui, global: app.global.clone(), notify: app.notify.clone() };
     let (clock, cluster) = (clock.clone(), cluster.id().to_string());
     Drive {
         app: &app,
@@ -129,7 +134,7 @@ fn journal_dir(app: &App) -> Result<PathBuf, Failure> {
         return Ok(dir.clone());
     }
     let scratch = tempfile::Builder::new().prefix("windlass-rehearsal-").tempdir();
-    let scratch = scratch.map_err(|e| Failure::io("making a scratch folder in", &std::env::temp_dir(), &e))?;
+    let scratch = scratch.map_err(|e| Failure::io("creating a scratch directory in", &std::env::temp_dir(), &e))?;
     Ok(scratch.keep())
 }
 

@@ -4,27 +4,40 @@ use windlass_engine::control::What;
 
 use crate::app::App;
 use crate::books::Books;
-use crate::clock;
+use crate::commands::approve::{confirms, only_gate};
 use crate::failure::{Exit, Outcome};
+use crate::target::Target;
 use crate::tell;
+use crate::words;
 
-/// Reject an open gate; the workflow is told, gives back what it holds and ends.
+/// Reject an open gate. The run reverts its temporary changes and ends.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, or a unique beginning or end of it
-    run: String,
-    /// The gate's name, as `windlass status` shows it
-    gate: String,
+    /// The run: its id, or a unique prefix or suffix of it [default: the only open run]
+    run: Option<String>,
+    /// The gate's name, as `windlass status` shows it [default: the only open gate, after a confirmation]
+    gate: Option<String>,
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let dir = app.journal()?;
-    let run = Books::open(&dir)?.resolve(&args.run)?;
-    let what = What::Reject { gate: args.gate.clone() };
-    let told = tell::tell(&dir, &clock::settings(app).clock, tell::request(run, args.reason, what)).await?;
-    app.ui.talk(&format!("gate {} of run {run} is rejected; {}", args.gate, told.in_words(run)));
-    Ok(Exit::Done)
+    let books = Books::open(&app.journal()?)?;
+    let Target { run, part } = Target::of(&books, args.run.as_deref(), args.gate.as_deref())?;
+    let gate = match part {
+        Some(gate) => gate,
+        None => {
+            let view = books.run(run)?.view;
+            let gate = only_gate(run, view.open_gates(), "reject")?;
+            app.ui.talk(&words::local_times(&gate.text));
+            let question = format!("Reject gate {}? This ends run {run:#} permanently. [y/N]", gate.name);
+            if !confirms(app, &question, format!("windlass reject {run:#} {}", gate.name)).await? {
+                return Ok(Exit::NeedsPerson);
+            }
+            gate.name.clone()
+        }
+    };
+    let done = format!("gate {gate} rejected");
+    tell::carry_out(app, run, args.reason, What::Reject { gate }, &done).await
 }

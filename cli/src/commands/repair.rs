@@ -11,13 +11,13 @@ use crate::tell;
 use crate::ui::Format;
 use crate::words::{self, Lines as _};
 
-/// Keep what is good of a damaged journal and move the rest aside. Asks before it changes anything.
+/// Salvage the valid part of a damaged journal and set the rest aside. Asks before it changes anything.
 ///
-/// Runs that lost events, or may have, are paused: what they did to the cluster is not remembered. A copy of the journal,
-/// restored, loses less.
+/// Runs that lost events, or may have, are paused, because their last changes to the cluster are unknown. Restoring a copy of the
+/// journal loses less.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Do not ask
+    /// Skip the confirmation
     #[arg(long)]
     yes: bool,
 }
@@ -32,7 +32,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
                 app.ui.value(&json!({"damage": null, "kept": report.records, "repaired": false}))?;
             }
             let records = words::count(usize::try_from(report.records).unwrap_or(usize::MAX), "record");
-            app.ui.talk(&format!("nothing to repair: {records}, all good; nothing was changed"));
+            app.ui.talk(&format!("nothing to repair: {records}, all valid"));
             return Ok(Exit::Done);
         }
     };
@@ -44,8 +44,8 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         print_object(app, &loss, None)?;
         return Err(Failure::new(
             Kind::NeedsPerson,
-            "a repair loses what is listed; nothing was changed",
-            "restore a copy of the journal if there is one, else `windlass repair --yes`",
+            "a repair loses the events listed above; nothing was changed",
+            "restore a copy of the journal if you have one, else `windlass repair --yes`",
         ));
     }
     if !args.yes && !app.ui.agrees("Repair the journal and lose this? [y/N]").await {
@@ -56,14 +56,15 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let repaired = repair.carry_out(&tell::who(), clock.now())?;
     print_object(app, &loss, Some(&repaired))?;
     app.ui.talk(&format!(
-        "repaired: the log ends after record {}; from {} on it lies untouched in {}",
+        "repaired: the journal ends after record {}; the files from {} on were moved to {}",
         loss.kept,
         loss.damage.segment,
         repaired.moved_to.display()
     ));
     for run in &repaired.paused {
-        app.ui
-            .talk(&format!("run {run} is paused; `windlass explain {run}`, compare with the cluster, `windlass unpause {run}`"));
+        app.ui.talk(&format!(
+            "run {run:#} is paused: check the cluster against `windlass explain {run:#}`, then `windlass unpause {run:#}`"
+        ));
     }
     Ok(Exit::Done)
 }
@@ -74,23 +75,23 @@ fn in_words(loss: &Loss) -> String {
     let mut text = format!("{}\n", verify::in_words(damage));
     let readable = words::count(usize::try_from(*readable).unwrap_or(usize::MAX), "record");
     text.line(format!(
-        "the {kept} before it are good and stay; it goes, and all behind it, of which {readable} can still be read"
+        "the {kept} records before it are valid and stay; everything from there on is removed, of which {readable} can still be read"
     ));
     if damage.at_tail {
-        text.line("only the last commit is damaged: if a crash did that, `windlass resume` cuts it off and nothing acknowledged is lost");
+        text.line("only the last write is damaged: after a crash, `windlass resume` removes it and no progress is lost");
     }
     if !accounted {
-        text.line("what else is lost can't be told, so every open run may have lost events");
+        text.line("more may be lost, so every open run may have lost events");
     }
     for lost in runs {
-        text.line(format!("run {}  {}", lost.run, of_run(lost, *accounted)));
+        text.line(format!("run {:#}  {}", lost.run, of_run(lost, *accounted)));
     }
     text
 }
 
 fn of_run(lost: &RunLoss, accounted: bool) -> String {
     let RunLoss { last_good, last_seen, ended, .. } = *lost;
-    let keeps = if last_good == 0 { "is lost whole".to_owned() } else { format!("keeps its events up to {last_good}") };
+    let keeps = if last_good == 0 { "is lost completely".to_owned() } else { format!("keeps its events up to {last_good}") };
     if last_seen == last_good {
         return format!("{keeps} and may have lost more");
     }

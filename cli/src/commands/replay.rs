@@ -14,7 +14,7 @@ use crate::procedure;
 use crate::ui::Format;
 use crate::words::{self, Lines as _};
 
-/// Replay an exported history against this binary: does its code still ask for what was recorded, and where does that lead?
+/// Replay an exported history with this version of windlass, to see whether its workflow still matches and what comes next.
 ///
 /// Needs neither a journal nor a cluster, and changes nothing.
 #[derive(clap::Args)]
@@ -27,7 +27,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     let (archive, records) = archive_file::read_all(&args.file)?;
     let Some(view) = RunView::fold(&records) else {
         let message = format!("{}: event 1 does not start a run", args.file.display());
-        return Err(Failure::new(Kind::Damaged, message, "have it exported again where its journal is"));
+        return Err(Failure::new(Kind::Damaged, message, "export it again from its journal"));
     };
     let outcome = replay(records, &procedure::catalogue());
     let report = Report { archive: &archive, view: &view, outcome: &outcome };
@@ -45,10 +45,14 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
 fn deviates(name: &str, archive: &Archive) -> Failure {
     let perhaps = match archive.redacted.len() {
         0 => String::new(),
-        some => format!("; {} redacted, which may be why", words::count(some, "event")),
+        some => format!(
+            "; this may be because {} redacted",
+            if some == 1 { "1 event is".to_owned() } else { format!("{some} events are") }
+        ),
     };
-    let next = format!("drive such runs with the build that recorded them (windlass {}), or mend the workflow", archive.build);
-    Failure::new(Kind::NeedsPerson, format!("{name} does not replay with this windlass{perhaps}"), next)
+    let next =
+        format!("continue such runs with the version that recorded them (windlass {}), or fix the workflow", archive.build);
+    Failure::new(Kind::NeedsPerson, format!("{name} can't be replayed with this version of windlass{perhaps}"), next)
 }
 
 /// What came of it.
@@ -63,16 +67,16 @@ impl Report<'_> {
         let state = &self.view.state;
         let events = usize::try_from(self.archive.events).unwrap_or(usize::MAX);
         let (mut text, count) = (String::new(), words::count(events, "event"));
-        text.line(format!("run {} ({}, revision {}), {count}", state.run, state.workflow, state.revision));
+        text.line(format!("run {:#} ({}, revision {}), {count}", state.run, state.workflow, state.revision));
         let step = match self.outcome {
             Ok(step) => step,
             Err(mismatch) => {
-                text.line("deviates:");
+                text.line("does not replay:");
                 text.line(&mismatch.message);
                 return text;
             }
         };
-        text.line(format!("replays; it is then {}", self.view.status()));
+        text.line(format!("replays; state afterwards: {}", self.view.status()));
         for open in self.view.current() {
             text.line(format!("  open   {}", in_words(open)));
         }
@@ -131,10 +135,10 @@ fn asked(event: &Event) -> String {
         Event::TimerStarted { due_at, site, .. } => format!("timer until {} at {site}", words::rfc3339(*due_at)),
         Event::SignalAwaited { signal, site, .. } => format!("signal {signal} at {site}"),
         Event::GateOpened { gate, site, .. } => format!("gate {gate} at {site}"),
-        Event::ChangeHeld { key, .. } => format!("hold {key}"),
-        Event::ChangeGivenBack { key, .. } => format!("give back {key}"),
+        Event::ChangeHeld { key, .. } => format!("temporary change {key}"),
+        Event::ChangeGivenBack { key, .. } => format!("revert {key}"),
         Event::PatchMarked { patch, .. } => format!("patch marker {patch}"),
-        Event::CommandCancelled { target, .. } => format!("give up {target}"),
+        Event::CommandCancelled { target, .. } => format!("stop {target}"),
         other => format!("{other:?}"),
     }
 }

@@ -25,18 +25,18 @@ use crate::procedure::{self, plan_in};
 use crate::take_up::TakeUp;
 use crate::tell;
 
-/// Drive open runs from where they are: one, or all of this cluster.
+/// Continue open runs from where they stopped: one, or all of this cluster.
 ///
-/// A parked run goes on only when it is named; one that a person paused only after `windlass unpause`.
+/// A parked run continues only if it is named, a paused one only after `windlass unpause`.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, or a unique beginning or end of it; all open runs if absent
+    /// The run: its id, or a unique prefix or suffix of it [default: all open runs]
     run: Option<String>,
-    /// Approve in advance every gate that the plan names
+    /// Pre-approve every gate in the plan
     #[arg(long)]
     yes: bool,
-    /// Let the step that waits for its maintenance window begin now; needs --reason
-    #[arg(long, requires = "reason", requires = "run")]
+    /// Start the waiting step now, outside its maintenance window; needs --reason
+    #[arg(long, requires = "reason")]
     now: bool,
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]
@@ -48,11 +48,16 @@ pub(crate) struct Args {
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let dir = app.journal()?;
     let books = Books::open(&dir)?;
-    let only = args.run.as_ref().map(|run| books.resolve(run)).transpose()?;
+    let only = match &args.run {
+        Some(run) => Some(books.resolve(run)?),
+        // One step is meant, so one run is.
+        None if args.now => Some(books.only_open()?),
+        None => None,
+    };
     intake::refuse_unfinished(&dir, only)?;
     let open = open_runs(&books, only)?;
     if open.is_empty() {
-        app.ui.talk("there is no open run; `windlass list` shows the runs");
+        app.ui.talk("no run is open; `windlass list` shows all runs");
         return Ok(Exit::Done);
     }
     if let (Some(_), [run]) = (only, open.as_slice())
@@ -68,7 +73,8 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         if let Some(request) = overruled.take() {
             let run = request.run;
             let told = tell::tell(&dir, &clock::settings(app).clock, request).await?;
-            app.ui.talk(&format!("run {run} does not wait for its window; {}", told.in_words(run)));
+            app.ui.talk(&format!("run {run:#}: no longer waiting for the window"));
+            told.next(app, run);
             return Ok(Exit::Done);
         }
         return Err(JournalError::Locked { owner }.into());
@@ -154,7 +160,7 @@ fn is_willing(app: &App, run: &OpenRun, only: Option<RunId>) -> bool {
         return false;
     }
     if run.parked.is_some() && only.is_none() {
-        app.ui.talk(&format!("run {} stays parked; `windlass resume {}` lets it go on", run.run, run.run));
+        app.ui.talk(&format!("run {:#} stays parked; `windlass resume {:#}` continues it", run.run, run.run));
         return false;
     }
     true
@@ -169,20 +175,24 @@ fn overrule(books: &Books, run: RunId, args: &Args) -> Result<What, Failure> {
         StepKind::Activity { .. } | StepKind::Timer { .. } | StepKind::Signal { .. } | StepKind::Gate { .. } => None,
     });
     let (true, Some(searched)) = (waits, searched) else {
-        let message = format!("run {run} does not wait for a maintenance window now");
-        return Err(Failure::usage(message, format!("windlass explain {run}")));
+        let message = format!("run {run:#} is not waiting for a maintenance window");
+        return Err(Failure::usage(message, format!("windlass explain {run:#}")));
     };
     let word = Override { step: searched.step, reason: args.reason.clone().unwrap_or_default() };
     let payload =
-        Json::of(&word).map_err(|e| Failure::new(Kind::Failed, format!("the override can't be written down: {e}"), "retry"))?;
+        Json::of(&word).map_err(|e| Failure::new(Kind::Failed, format!("the override can't be recorded: {e}"), "retry"))?;
     Ok(What::Signal { signal: WINDOW_SIGNAL.to_owned(), payload })
 }
 
 /// A person's pause is not lifted in passing.
 fn paused(run: &OpenRun) -> Option<Failure> {
     let pause = run.paused.as_ref()?;
-    let message = format!("run {} is paused by {}: {}", run.run, pause.by, pause.reason);
-    Some(Failure::new(Kind::NeedsPerson, message, format!("`windlass unpause {}`, then `windlass resume {}`", run.run, run.run)))
+    let message = format!("run {:#} was paused by {}: {}", run.run, pause.by, pause.reason);
+    Some(Failure::new(
+        Kind::NeedsPerson,
+        message,
+        format!("`windlass unpause {:#}`, then `windlass resume {:#}`", run.run, run.run),
+    ))
 }
 
 /// The runs that could be driven, as the journal has them.
@@ -199,8 +209,8 @@ fn open_runs(books: &Books, only: Option<RunId>) -> Result<Vec<OpenRun>, Failure
         return Err(damage.into());
     }
     if read.view.status().is_end() {
-        let next = format!("windlass history {run}");
-        return Err(Failure::new(Kind::Usage, format!("run {run} has ended: {}", read.view.status()), next));
+        let next = format!("windlass history {run:#}");
+        return Err(Failure::new(Kind::Usage, format!("run {run:#} has already ended: {}", read.view.status()), next));
     }
     Ok(vec![read.view.state])
 }
@@ -214,13 +224,17 @@ fn refuse_foreign(app: &App, open: Vec<OpenRun>, only: Option<RunId>, cluster: &
             Some(Err(error)) if only.is_some() => return Err(error.into()),
             Some(Err(_)) => {
                 let bound = run.cluster.as_deref().unwrap_or_default();
-                app.ui.talk(&format!("run {} is left alone: it belongs to cluster {bound}, this is {}", run.run, cluster.id()));
+                app.ui.talk(&format!(
+                    "run {:#} skipped: it belongs to cluster {bound}, not to this one, {}",
+                    run.run,
+                    cluster.id()
+                ));
             }
         }
     }
     if ours.is_empty() {
         let message = format!("no open run belongs to cluster {}", cluster.id());
-        return Err(Failure::usage(message, "choose the cluster of the run with --context or --kubeconfig"));
+        return Err(Failure::usage(message, "choose the run's cluster with --context or --kubeconfig"));
     }
     Ok(ours)
 }
@@ -250,7 +264,7 @@ pub(crate) fn plan_of(books: &Books, run: RunId) -> Option<Plan> {
     books.records_of(run).map_while(Result::ok).filter_map(|record| plan_in(&record.event)).last()
 }
 
-/// The gates that the run's plan names and nobody has decided.
+/// The gates of the run's plan that are not decided yet.
 fn undecided_gates(books: &Books, run: RunId) -> Vec<String> {
     let records: Vec<_> = books.records_of(run).map_while(Result::ok).collect();
     let planned = plan_of(books, run).map(|plan| plan.gates()).unwrap_or_default();

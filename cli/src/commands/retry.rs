@@ -3,24 +3,30 @@
 use windlass_engine::control::What;
 
 use crate::app::App;
+use crate::books::Books;
 use crate::failure::Outcome;
+use crate::target::Target;
 use crate::tell;
 
-/// Try a step again at once: one that waits for its next attempt, that used up its attempts, or that is in doubt.
+/// Retry a step now: one that waits for its next attempt, that has used up its attempts, or whose outcome is unknown.
 ///
-/// A wait that is under way begins anew. What is in doubt is looked at again, never simply repeated.
+/// A wait that is running starts over. A step whose outcome is unknown is checked again, never simply repeated.
 #[derive(clap::Args)]
+#[command(override_usage = "windlass retry [OPTIONS] [RUN] <STEP> --reason <TEXT>")]
 pub(crate) struct Args {
-    /// The run: its id, or a unique beginning or end of it
+    /// The run: its id, or a unique prefix or suffix of it; may be left out if one run is open
+    #[arg(value_name = "RUN")]
     run: String,
     /// The step: its number as `windlass status` shows it, or its activity if only one such step is open
-    step: String,
+    #[arg(value_name = "STEP")]
+    step: Option<String>,
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]
     reason: String,
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let what = What::Retry { step: args.step.clone() };
-    tell::carry_out(app, &args.run, Some(args.reason), what, &format!("step {} is retried", args.step)).await
+    let (run, step) = Target::step(&Books::open(&app.journal()?)?, &args.run, args.step.as_deref())?;
+    let done = format!("retrying step {step}");
+    tell::carry_out(app, run, Some(args.reason), What::Retry { step }, &done).await
 }

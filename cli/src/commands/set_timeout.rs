@@ -1,31 +1,32 @@
 //! `windlass set-timeout`
 
-use std::time::Duration;
-
 use windlass_engine::control::What;
 
 use crate::app::App;
-use crate::failure::Outcome;
+use crate::books::Books;
+use crate::failure::{Failure, Outcome};
+use crate::target::Target;
 use crate::tell;
 use crate::words;
 
-/// Set how long an attempt of a step may take; holds for the attempt that is under way too, counted from its begin.
+/// Set the timeout of a step's attempts. It applies to the running attempt too, counted from its start.
 #[derive(clap::Args)]
+#[command(override_usage = "windlass set-timeout [OPTIONS] [RUN] <STEP> <DURATION> --reason <TEXT>")]
 pub(crate) struct Args {
-    /// The run: its id, or a unique beginning or end of it
-    run: String,
-    /// The step: its number as `windlass status` shows it, or its activity if only one such step is open
-    step: String,
-    /// The limit: 90m, 2h, 1d12h
-    #[arg(value_parser = words::parse_duration)]
-    duration: Duration,
+    /// The run (may be left out if only one is open), the step as `windlass status` numbers it, and the timeout: 90m, 2h, 1d12h
+    #[arg(value_names = ["RUN", "STEP", "DURATION"], num_args = 2..=3, required = true)]
+    words: Vec<String>,
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]
     reason: String,
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let what = What::SetTimeout { step: args.step.clone(), seconds: args.duration.as_secs() };
-    let said = format!("an attempt of step {} may take {}", args.step, words::duration(args.duration));
-    tell::carry_out(app, &args.run, Some(args.reason), what, &said).await
+    let (duration, named) = args.words.split_last().map_or(("", &[][..]), |(last, named)| (last.as_str(), named));
+    let timeout = words::parse_duration(duration).map_err(|e| Failure::usage(e, "windlass set-timeout --help"))?;
+    let (first, second) = (named.first().map_or("", String::as_str), named.get(1).map(String::as_str));
+    let (run, step) = Target::step(&Books::open(&app.journal()?)?, first, second)?;
+    let done = format!("the timeout of step {step} is now {}", words::duration(timeout));
+    let what = What::SetTimeout { step, seconds: timeout.as_secs() };
+    tell::carry_out(app, run, Some(args.reason), what, &done).await
 }

@@ -1,5 +1,6 @@
 //! `windlass sim`
 
+use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -11,27 +12,27 @@ use crate::failure::{Exit, Failure, Kind, Outcome};
 use crate::simulation::{self, ShapeArgs};
 use crate::words;
 
-/// Serve a simulated cluster on loopback until it is told to stop.
+/// Serve a simulated cluster on loopback until it is interrupted.
 ///
 /// Prints the path of its kubeconfig. DIR/audit.jsonl gets one line for each write: {at, who, verb, path, body, code}.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Where the kubeconfig and the audit log go
-    #[arg(long, value_name = "DIR")]
+    /// Directory for the kubeconfig and the audit log
+    #[arg(long, value_name = "DIR", default_value = "windlass-sim")]
     dir: PathBuf,
-    /// The port; any free one if absent
+    /// The port; 0 picks a free one
     #[arg(long, value_name = "PORT", default_value_t = 0)]
     port: u16,
-    /// Simulated seconds in a second
-    #[arg(long, value_name = "FACTOR", default_value_t = 1.0)]
+    /// Speed-up factor: simulated seconds per real second
+    #[arg(long, value_parser = simulation::speed, value_name = "FACTOR", default_value_t = 1.0)]
     speed: f64,
-    /// What runs OVN's databases: a model, or real servers of this machine's Open vSwitch, which run in real time
+    /// What runs OVN's databases: a model, or the real servers of this machine's Open vSwitch, in real time
     #[arg(long, value_name = "KIND", value_enum, default_value_t = Raft::Modelled, requires = "kube_ovn")]
     raft: Raft,
     /// Run no controllers: serve exactly the objects of --from FILE (`oc get … -o yaml` or `windlass snapshot`), or none
     #[arg(long, conflicts_with_all = ["raft", "nodes", "pools", "version", "kube_ovn", "network", "seed", "faults", "with"])]
     frozen: bool,
-    /// How much later each answer comes, as from a cluster far away, for instance 20ms
+    /// Delay of each API response, for instance 20ms
     #[arg(long, value_name = "TIME", value_parser = latency)]
     latency: Option<Duration>,
     #[command(flatten)]
@@ -49,6 +50,9 @@ enum Raft {
 const LONGEST_LATENCY: Duration = Duration::from_secs(60);
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
+    if let Some(help) = args.shape.faults_help() {
+        return app.ui.data(&help).map(|()| Exit::Done);
+    }
     let speed = simulation::checked_speed(args.speed)?;
     if args.frozen {
         return serve_frozen(app, args, SimClock::new(chrono::Utc::now(), speed)).await;
@@ -63,7 +67,8 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     };
     sim.service().set_latency(args.latency.unwrap_or_default());
     let server = sim.serve(&args.dir, args.port).await.map_err(|e| Failure::io("serving from", &args.dir, &e))?;
-    let what = format!("cluster {} listens at https://{}, {speed} times real time", sim.cluster_id(), server.address());
+    let faults = args.shape.faults().map(|faults| format!(", with faults {faults}")).unwrap_or_default();
+    let what = format!("cluster {} listens at https://{}, {speed} times real time{faults}", sim.cluster_id(), server.address());
     introduce(app, &server, &what)?;
     if let Some(clouds) = server.clouds() {
         app.ui.talk(&format!("      export OS_CLIENT_CONFIG_FILE={}", clouds.display()));
@@ -78,13 +83,13 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 async fn serve_frozen(app: &App, args: &Args, clock: SimClock) -> Outcome {
     let cluster = args.shape.from.as_deref().map(load).transpose()?.unwrap_or_default();
     for (kind, count) in cluster.left_out() {
-        app.ui.talk(&format!("note: left out, since the simulated API server has no such type: {count} of {kind}"));
+        app.ui.talk(&format!("note: {kind} left out ({count}): the simulated API server has no such type"));
     }
     let service = cluster.serve(clock);
     service.set_latency(args.latency.unwrap_or_default());
     let server = Server::start(service, &args.dir, args.port).await;
     let server = server.map_err(|e| Failure::io("serving from", &args.dir, &e))?;
-    let what = format!("{} objects, without controllers, listen at https://{}", cluster.len(), server.address());
+    let what = format!("serving {} objects, without controllers, at https://{}", cluster.len(), server.address());
     introduce(app, &server, &what)?;
     until_stopped().await
 }
@@ -93,12 +98,17 @@ fn load(path: &Path) -> Result<FrozenCluster, Failure> {
     FrozenCluster::load(path).map_err(|error| Failure::usage(error.to_string(), error.advice()))
 }
 
-/// Prints where the kubeconfig is, and what it leads to.
+/// Prints where the kubeconfig is, and what another terminal needs to work on the cluster, with a journal that has no real runs.
 fn introduce(app: &App, server: &Server, what: &str) -> Result<(), Failure> {
-    let kubeconfig = server.kubeconfig().display().to_string();
-    app.ui.data(&format!("{kubeconfig}\n"))?;
-    app.ui.talk(what);
-    app.ui.talk(&format!("next: export KUBECONFIG={kubeconfig}"));
+    // The other terminal may be elsewhere.
+    let kubeconfig = std::path::absolute(server.kubeconfig()).map_err(|e| Failure::io("using", server.kubeconfig(), &e))?;
+    let journal = kubeconfig.with_file_name("journal");
+    let quoted =
+        |path: &Path| shlex::try_quote(&path.to_string_lossy()).map_or_else(|_| path.display().to_string(), Cow::into_owned);
+    app.ui.data(&format!("{}\n", kubeconfig.display()))?;
+    app.ui.talk(&format!("{what}; Ctrl-C ends it"));
+    app.ui.talk("next: paste this into another terminal");
+    app.ui.talk(&format!("      export KUBECONFIG={} WINDLASS_JOURNAL={}", quoted(&kubeconfig), quoted(&journal)));
     Ok(())
 }
 
@@ -110,11 +120,11 @@ fn latency(text: &str) -> Result<Duration, String> {
         Some(millis) => number(millis).map(Duration::from_millis),
         None => words::parse_duration(text).ok().filter(|latency| *latency <= LONGEST_LATENCY),
     };
-    read.ok_or_else(|| format!("{text:?} is no latency of up to a minute; write it as in 20ms"))
+    read.ok_or_else(|| format!("{text:?} is not a latency of at most a minute; write it as in 20ms"))
 }
 
 async fn until_stopped() -> Outcome {
-    let listen = |kind| signal(kind).map_err(|e| Failure::new(Kind::Failed, format!("no signals can be received: {e}"), "retry"));
+    let listen = |kind| signal(kind).map_err(|e| Failure::new(Kind::Failed, format!("can't listen for signals: {e}"), "retry"));
     let (mut int, mut term) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
     tokio::select! {
         _ = int.recv() => {}

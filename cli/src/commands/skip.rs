@@ -3,24 +3,31 @@
 use windlass_engine::control::What;
 
 use crate::app::App;
+use crate::books::Books;
 use crate::failure::Outcome;
+use crate::target::Target;
 use crate::tell;
 
-/// Let a step count as done although it was not; the run goes on without it.
+/// Mark a step as done without running it; the run continues with the next one.
 ///
-/// Refused while an attempt that changes the world is under way, and where the workflow needs a result that only the world can tell.
+/// Refused while an attempt that changes the cluster is running, and where later steps need a result that only the cluster can
+/// give.
 #[derive(clap::Args)]
+#[command(override_usage = "windlass skip [OPTIONS] [RUN] <STEP> --reason <TEXT>")]
 pub(crate) struct Args {
-    /// The run: its id, or a unique beginning or end of it
+    /// The run: its id, or a unique prefix or suffix of it; may be left out if one run is open
+    #[arg(value_name = "RUN")]
     run: String,
     /// The step: its number as `windlass status` shows it, or its activity if only one such step is open
-    step: String,
+    #[arg(value_name = "STEP")]
+    step: Option<String>,
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]
     reason: String,
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let what = What::Skip { step: args.step.clone() };
-    tell::carry_out(app, &args.run, Some(args.reason), what, &format!("step {} is skipped", args.step)).await
+    let (run, step) = Target::step(&Books::open(&app.journal()?)?, &args.run, args.step.as_deref())?;
+    let done = format!("step {step} skipped");
+    tell::carry_out(app, run, Some(args.reason), What::Skip { step }, &done).await
 }

@@ -15,11 +15,11 @@ use crate::failure::{Exit, Failure, Kind, Outcome};
 use crate::procedure::connect;
 use crate::ui::Format;
 
-/// Write down the shape of the cluster, to rehearse on: windlass snapshot > cluster.yaml, then
+/// Export the cluster's layout for rehearsals: windlass snapshot > cluster.yaml, then
 /// windlass rehearse --from cluster.yaml eus-update --to 4.18
 ///
-/// Only reads. Of each object only the fields that decide how an update goes are kept: no secret's data, no environment, no images,
-/// no annotations but those of the platform. Prints YAML, or JSON with -o json.
+/// Changes nothing. Keeps only the fields that affect an update: no secret data, no environment variables, no images, and only
+/// the platform's own annotations. Prints YAML, or JSON with -o json.
 #[derive(clap::Args)]
 pub(crate) struct Args {}
 
@@ -36,7 +36,7 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         match read_patiently(&cluster, &clock, kept).await {
             Ok(objects) => snapshot.objects.extend(objects),
             Err(Unread::Forbidden(permission)) if !NEEDED.contains(&kept.kind) => {
-                app.ui.talk(&format!("left out, for the login may not {permission}"));
+                app.ui.talk(&format!("left out: this login may not {permission}"));
                 snapshot.unread.push(format!("{} (needs {permission})", kept.plural));
             }
             Err(error) => return Err(unreadable(kept, error)),
@@ -45,9 +45,9 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     }
     // Named objects carry the time only when an answer came.
     snapshot.taken = cluster.time().to_datetime();
-    snapshot.check().map_err(|what| Failure::new(Kind::Failed, format!("the snapshot would be of no use: {what}"), "retry"))?;
+    snapshot.check().map_err(|what| Failure::new(Kind::Failed, format!("the snapshot is unusable: {what}"), "retry"))?;
     write(app, &snapshot)?;
-    app.ui.talk(&format!("{} objects of cluster {}; no secrets are in them", snapshot.objects.len(), cluster.id()));
+    app.ui.talk(&format!("exported {} objects of cluster {}, without secrets", snapshot.objects.len(), cluster.id()));
     app.ui.talk("next: windlass rehearse --from FILE eus-update");
     Ok(Exit::Done)
 }
@@ -57,7 +57,7 @@ fn write(app: &App, snapshot: &Snapshot) -> Result<(), Failure> {
         return app.ui.value(snapshot);
     }
     app.ui.data(&format!(
-        "# The shape of a cluster, taken by windlass {} on {}. It holds names, sizes and conditions, and no secrets.\n",
+        "# The layout of a cluster, exported by windlass {} on {}. It has names, sizes and conditions, but no secrets.\n",
         snapshot.build,
         snapshot.taken.to_rfc3339_opts(chrono::SecondsFormat::Secs, true)
     ))?;
@@ -124,11 +124,9 @@ fn unreadable(kept: &Kept, error: Unread) -> Failure {
     match error {
         Unread::Forbidden(permission) => Failure::new(
             Kind::Failed,
-            format!("a snapshot needs the {} of the cluster, and the login may not {permission}", kept.plural),
+            format!("a snapshot needs the {} of the cluster, but this login may not {permission}", kept.plural),
             "`windlass rbac eus-update` prints the permissions to ask for; nothing was changed",
         ),
-        Unread::Failed(error) => {
-            Failure::with_advice(Kind::Failed, &error.message, "mend the cause, then retry; nothing was changed")
-        }
+        Unread::Failed(error) => Failure::with_advice(Kind::Failed, &error.message, "fix this and retry; nothing was changed"),
     }
 }

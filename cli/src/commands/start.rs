@@ -9,23 +9,25 @@ use windlass_activities::Cluster;
 use windlass_activities::lease::Taking;
 use windlass_engine::control::{Request, What, record_offline};
 use windlass_engine::journal::{DiskJournal, JournalError, refuse_newer};
-use windlass_engine::remote::Remote;
 use windlass_engine::{Clock, Json, Registry, RunId};
 use windlass_workflows::Plan;
 
 use crate::app::App;
+use crate::books::worker_of;
 use crate::clock;
-use crate::drive::{Drive, follow};
+use crate::drive::Drive;
 use crate::failure::{Exit, Failure, Kind, Outcome};
 use crate::mirror::{self, MirrorArgs};
+use crate::open_run;
 use crate::ownership;
 use crate::plan_file::{self, SigningKey};
-use crate::procedure::{self, Begun, Input, PLAN_SIGNAL, Prepared, Procedure};
+use crate::procedure::{self, Begun, Input, PLAN_SIGNAL, Prepared, Procedure, typed};
 use crate::progress::Reading;
-use crate::render;
-use crate::tell;
+use crate::render::essentials;
+use crate::render::plan::{self, Layout};
+use crate::{tell, words};
 
-/// Plan, confirm, create the run and drive it here. Ctrl-C leaves it resumable.
+/// Show the plan, ask, then start the run. Ctrl-C stops it; `windlass resume` continues. To see the plan alone: `windlass plan`
 #[derive(clap::Args)]
 #[command(subcommand_value_name = "WORKFLOW", subcommand_help_heading = "Workflows", disable_help_subcommand = true)]
 pub(crate) struct Args {
@@ -34,7 +36,7 @@ pub(crate) struct Args {
     /// Carry out exactly the plan in this file (`windlass plan … --out FILE`), instead of naming a workflow
     #[arg(long, value_name = "FILE")]
     plan: Option<PathBuf>,
-    /// Take a plan that this key signed, besides your own; may be repeated
+    /// Plan author's public key, obtained separately; may be repeated
     #[arg(long, value_name = "KEY", requires = "plan")]
     signer: Vec<String>,
     #[command(flatten)]
@@ -47,10 +49,10 @@ pub(crate) struct Consent {
     /// Approve the plan with this digest and no other
     #[arg(long, value_name = "DIGEST", global = true)]
     digest: Option<String>,
-    /// Approve in advance every gate that the plan names, and do not ask before the start
+    /// Pre-approve every gate in the plan and skip the confirmation
     #[arg(long, global = true)]
     yes: bool,
-    /// Approve one gate in advance; may be repeated
+    /// Pre-approve one gate; may be repeated
     #[arg(long, value_name = "GATE", global = true)]
     approve: Vec<String>,
     /// Why, for the record
@@ -72,41 +74,39 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     refuse_newer(&dir)?;
     let settings = clock::settings(app);
     let clock = settings.clock.clone();
-    let cluster = procedure::connect(app, settings).await?;
+    let (cluster, open) = open_run::connect(app, settings).await?;
+    if let Some(open) = open {
+        return Err(open.refusal());
+    }
+    if let Some(owner) = worker_of(&dir).await {
+        return Err(JournalError::Locked { owner }.into());
+    }
     ownership::refuse_driven(app, &cluster, &dir).await?;
     let reading = Reading::of(&cluster, &app.ui);
     let Agreed { prepared, drift } = agree(args, &dir, &cluster, &clock).await?;
     drop(reading);
-    let shown = render::plan::text(&prepared.plan);
-    app.ui.talk(&shown);
-    prepared.refuse_blocked()?;
+    let shown = plan::text(&prepared.plan, &prepared.outline, Layout { width: width_of_stderr(), ..Layout::default() });
+    app.ui.insist(&shown);
+    prepared.refuse_blocked_as_printed()?;
     let approvals = prepared.approvals(args.consent.yes, &args.consent.approve)?;
     refuse_other_digest(args, &prepared.plan)?;
     if !drift.is_empty() {
-        app.ui.talk(&format!("since the plan was made:\n  {}", drift.join("\n  ")));
+        app.ui.insist(&format!("changed since the plan was made:\n  {}", drift.join("\n  ")));
     }
-    if !consents(app, args, &prepared.plan, &drift).await? {
+    if !consents(app, args, &prepared, &drift).await? {
         app.ui.talk("nothing was changed");
         return Ok(Exit::NeedsPerson);
     }
     let run = RunId::generate(clock.now());
     let told = told_plan(&prepared.plan, &shown, args.consent.reason.clone())?;
     let requests = requests(run, args, &cluster, &prepared, (approvals, told));
-    if Remote::connect(&dir).await.is_ok() {
-        refuse_mirror(args)?;
-        return hand_over(app, &dir, run, requests).await;
-    }
-    let mut journal = match tell::open(&dir, &clock) {
-        // A worker that took the lock in this very moment will listen soon.
-        Err(JournalError::Locked { .. }) => return hand_over(app, &dir, run, requests).await,
-        other => other?,
-    };
+    let mut journal = tell::open(&dir, &clock)?;
     // Before there is a run: a refusal leaves nothing behind.
     let ownership = ownership::hold(app, &cluster, &journal, &Taking::Free, &[]).await?;
     let held = (&cluster, ownership, &clock);
     let (ownership, mirror) = mirror::attach_held(app, &dir, &mut journal, &args.consent.mirror, held).await?;
     let journal = create(journal, requests, &clock)?;
-    app.ui.talk(&format!("run {run}"));
+    app.ui.talk(&format!("run {run:#}"));
     let registry = windlass_workflows::register(Registry::new(), &cluster);
     let (only, leave, cluster) = (Some(run), BTreeSet::new(), cluster.id().to_string());
     let (jumping, stand_in, ownership) = (false, false, Some(ownership));
@@ -171,7 +171,7 @@ pub(crate) fn told_plan(plan: &Plan, shown: &str, reason: Option<String>) -> Res
     let seen = blake3::hash(shown.as_bytes()).to_hex()[..16].to_owned();
     let approved = PlanApproval { by: tell::who(), reason, digest: plan.digest.clone(), seen };
     let payload = Json::of(&ToldPlan { plan, approved })
-        .map_err(|e| Failure::new(Kind::Failed, format!("the plan can't be written down: {e}"), "plan again"))?;
+        .map_err(|e| Failure::new(Kind::Failed, format!("the plan can't be written as JSON: {e}"), "plan again"))?;
     Ok(What::Signal { signal: PLAN_SIGNAL.to_owned(), payload })
 }
 
@@ -194,8 +194,8 @@ async fn agree(args: &Args, dir: &Path, cluster: &Arc<Cluster>, clock: &Arc<dyn 
             Ok(Agreed { prepared, drift })
         }
         (Some(_), Some(workflow)) => {
-            let message = format!("a plan file says everything; {} can't be given beside it", workflow.name());
-            Err(Failure::usage(message, "leave the workflow out, or --plan"))
+            let message = format!("--plan already names the workflow; {} can't be given as well", workflow.name());
+            Err(Failure::usage(message, "leave out the workflow or --plan"))
         }
         (None, None) => Err(Failure::usage("start needs a workflow or a plan", "windlass start --help")),
     }
@@ -205,67 +205,66 @@ async fn agree(args: &Args, dir: &Path, cluster: &Arc<Cluster>, clock: &Arc<dyn 
 fn refuse_other_digest(args: &Args, plan: &Plan) -> Result<(), Failure> {
     match &args.consent.digest {
         Some(digest) if *digest != plan.digest => {
-            let message = format!("you approve plan {digest}, but the plan for this cluster is now {}", plan.digest);
-            Err(Failure::usage(message, format!("read it above; if it is what you want: --digest {}", plan.digest)))
+            let message = format!("you approved plan {digest}, but the plan for this cluster is now {}", plan.digest);
+            Err(Failure::usage(message, format!("read it above, then approve it with --digest {}", plan.digest)))
         }
         Some(_) | None => Ok(()),
     }
 }
 
-/// Whether a person agrees to exactly this plan. Where nobody can be asked, only `--yes` or `--digest` says so.
-async fn consents(app: &App, args: &Args, plan: &Plan, drift: &[String]) -> Result<bool, Failure> {
+/// Whether a person agrees to exactly this plan. Without a terminal to ask on, only `--yes` or `--digest` says so.
+async fn consents(app: &App, args: &Args, prepared: &Prepared, drift: &[String]) -> Result<bool, Failure> {
+    let plan = &prepared.plan;
     let agreed = args.consent.digest.is_some() || (args.consent.yes && drift.is_empty());
     if agreed {
         return Ok(true);
     }
     if app.ui.asks {
-        return Ok(app.ui.agrees("Start this run? [y/N]").await);
+        // The plan may have scrolled away.
+        let question = format!("{}Start this run? [y/N]", essentials::text(plan, &prepared.outline));
+        return Ok(app.ui.agrees(&question).await);
     }
-    if drift.is_empty() {
-        let message = "there is no terminal to ask at, so nothing was changed";
-        let next = format!("start exactly this plan with --digest {}, or with --yes, which approves its gates too", plan.digest);
-        return Err(Failure::new(Kind::NeedsPerson, message, next));
-    }
-    Err(drifted(args, drift, plan))
+    if drift.is_empty() { Err(unasked(plan, std::env::args())) } else { Err(drifted(args, drift, plan)) }
+}
+
+/// Nothing starts without a yes: not behind a pipe, in a script or in CI.
+fn unasked(plan: &Plan, command: impl Iterator<Item = String>) -> Failure {
+    let gates = match plan.gates().len() {
+        0 => String::new(),
+        gates => format!("; --yes instead also pre-approves {}", words::count(gates, "gate")),
+    };
+    let message = format!("nothing was changed: there is no terminal to confirm on. --digest starts exactly this plan{gates}");
+    let consent = ["--digest".to_owned(), plan.digest.clone()];
+    Failure::new(Kind::NeedsPerson, message, typed(command.chain(consent)))
+}
+
+/// The columns of the terminal behind stderr, where the plan is shown.
+fn width_of_stderr() -> Option<usize> {
+    let term = console::Term::stderr();
+    term.is_term().then(|| usize::from(term.size().1))
 }
 
 /// A cluster that is no longer as planned needs a person.
 fn drifted(args: &Args, drift: &[String], plan: &Plan) -> Failure {
     let file = args.plan.as_deref().unwrap_or(Path::new("the plan")).display();
-    let changes = if drift.len() == 1 { "1 thing".to_owned() } else { format!("{} things", drift.len()) };
-    let message = format!("{changes} changed since {file} was made; they are listed above");
+    let changes = words::count(drift.len(), "difference");
+    let message = format!("the plan has changed since {file} was made: {changes}, listed above");
     Failure::new(Kind::NeedsPerson, message, format!("approve the new plan with --digest {}, or plan again", plan.digest))
 }
 
-/// A mirror is the worker's; a run that is handed over gets the one that there is.
-fn refuse_mirror(args: &Args) -> Result<(), Failure> {
-    if args.consent.mirror.any() {
-        let message = "another worker holds the journal, and a mirror is named when a worker starts";
-        return Err(Failure::new(
-            Kind::Busy,
-            message,
-            "leave --mirror out; or stop that worker, then `windlass resume --mirror …`",
-        ));
-    }
-    Ok(())
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// Another worker holds the journal: it gets the run, and is followed.
-async fn hand_over(app: &App, dir: &Path, run: RunId, requests: Vec<Request>) -> Outcome {
-    let clock = clock::settings(app).clock;
-    let mut requests = requests.into_iter();
-    for request in requests.by_ref().take(1) {
-        tell::tell(dir, &clock, request).await?;
+    fn words(text: &str) -> impl Iterator<Item = String> + '_ {
+        text.split(' ').map(str::to_owned)
     }
-    for request in requests {
-        // The run may have ended already, and then needs no plan.
-        if let Err(failure) = tell::tell(dir, &clock, request).await {
-            tracing::debug!(message = failure.message, "the plan was not taken");
-        }
+
+    #[test]
+    fn the_way_on_is_a_command_that_can_be_pasted() {
+        let plan = Plan { digest: "6cc22ef1134a389d".to_owned(), ..Plan::default() };
+        let failure = unasked(&plan, words("/usr/bin/windlass start eus-update --to 4.18"));
+        assert_eq!(failure.kind, Kind::NeedsPerson);
+        assert_eq!(failure.next, "windlass start eus-update --to 4.18 --digest 6cc22ef1134a389d");
     }
-    app.ui.talk(&format!("run {run}"));
-    if let Some(owner) = crate::books::worker_of(dir).await {
-        app.ui.talk(&format!("handed to the worker that holds the journal: {owner}"));
-    }
-    follow(app, dir, run).await
 }

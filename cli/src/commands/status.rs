@@ -5,25 +5,34 @@ use std::path::Path;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::remote::Remote;
 use windlass_engine::{Progress, Registry, RunId, Timestamp};
+use windlass_workflows::PlannedStep;
 
 use crate::app::App;
 use crate::books::{Books, LATEST, ReadRun};
 use crate::clock;
+use crate::commands::resume::plan_of;
+use crate::drive;
 use crate::failure::{Exit, Failure, Outcome};
 use crate::procedure;
 use crate::render::mirror::MirrorStanding;
 use crate::render::status::Standing;
 use crate::ui::Format;
 
-/// Show where a run stands, what it waits for and why, its gates, and what it holds.
+/// Show where a run stands: what it is doing, what holds it up, its gates and its temporary changes.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, a unique beginning or end of it, or `latest`
+    /// The run: its id, a unique prefix or suffix of it, or `latest`
     #[arg(default_value = LATEST)]
     run: String,
+    /// Watch the run live until Ctrl-C, while a worker drives it
+    #[arg(long, short)]
+    watch: bool,
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
+    if args.watch && drive::watch(app, &args.run).await? {
+        return Ok(Exit::Done);
+    }
     print(app, &args.run).await
 }
 
@@ -43,6 +52,7 @@ pub(crate) struct Found {
     read: ReadRun,
     worker: Option<LockOwner>,
     progress: Vec<Progress>,
+    planned: Vec<PlannedStep>,
     registry: Registry,
     mirror: Option<MirrorStanding>,
     now: Timestamp,
@@ -56,8 +66,9 @@ impl Found {
         let read = books.run(run)?;
         let worker = books.worker().await;
         let progress = if worker.is_some() { progress_of(&books.dir, run).await } else { Vec::new() };
+        let planned = plan_of(&books, run).map(|plan| plan.steps).unwrap_or_default();
         let (registry, mirror) = (procedure::catalogue(), MirrorStanding::look(&books, read.view.state.cluster.as_deref())?);
-        Ok(Self { read, worker, progress, registry, mirror, now: clock::settings(app).clock.now() })
+        Ok(Self { read, worker, progress, planned, registry, mirror, now: clock::settings(app).clock.now() })
     }
 
     /// What is drawn.
@@ -66,6 +77,7 @@ impl Found {
             view: &self.read.view,
             worker: self.worker.as_ref(),
             progress: &self.progress,
+            planned: &self.planned,
             registry: &self.registry,
             mirror: self.mirror.as_ref(),
             now: self.now,

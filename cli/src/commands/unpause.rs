@@ -3,19 +3,21 @@
 use windlass_engine::control::What;
 
 use crate::app::App;
+use crate::books::Books;
 use crate::failure::Outcome;
 use crate::tell;
 
-/// Let a paused run go on; timers whose time has passed fire now.
+/// Let a paused run continue. Timers that are overdue fire now.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, or a unique beginning or end of it
-    run: String,
+    /// The run: its id, or a unique prefix or suffix of it [default: the only open run]
+    run: Option<String>,
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    tell::carry_out(app, &args.run, args.reason, What::Unpause, "the run is unpaused").await
+    let run = Books::open(&app.journal()?)?.resolve_or_open(args.run.as_deref())?;
+    tell::carry_out(app, run, args.reason, What::Unpause, "no longer paused").await
 }

@@ -12,15 +12,15 @@ use crate::failure::{Exit, Failure, Kind, Outcome};
 use crate::ui::Format;
 use crate::words::{self, Lines as _};
 
-/// Check the checksum, the place and the hash chain of every record of the journal, or every line of an exported history.
+/// Verify every record of the journal, or an exported history: checksums, order and hash chain.
 ///
-/// Changes nothing. For a file, exit code 0 means that it is what the holder of a known key exported: the key beside this
-/// journal, or one that is named with --signer.
+/// Changes nothing. For a file, exit code 0 means that it is unchanged and signed with a known key: this journal's own, or one
+/// given with --signer.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// A file that `windlass export` has written; the journal if absent
+    /// A file that `windlass export` has written [default: the journal]
     file: Option<PathBuf>,
-    /// The key of whoever exported it, as they tell it; as often as needed
+    /// Exporter's public key, obtained separately; may be repeated
     #[arg(long, value_name = "KEY", requires = "file")]
     signer: Vec<String>,
 }
@@ -58,23 +58,28 @@ fn proof(archive: &Archive, trust: Trust) -> String {
     let events = usize::try_from(archive.events).unwrap_or(usize::MAX);
     let end = if archive.ended { "to its end" } else { "still open" };
     let mut text = String::new();
-    text.line(format!("{} of run {}, {end}; exported by windlass {}", words::count(events, "event"), archive.run, archive.build));
+    text.line(format!(
+        "{} of run {:#}, {end}; exported by windlass {}",
+        words::count(events, "event"),
+        archive.run,
+        archive.build
+    ));
     let vouches = match trust {
-        Trust::Ours => "the key beside this journal",
-        Trust::Named => "the key that you named",
-        Trust::Stranger => "a key that is not known here",
+        Trust::Ours => "this journal's key",
+        Trust::Named => "the key that you gave",
+        Trust::Stranger => "an unknown key",
         Trust::Nobody => {
-            text.line("not provable: its format has neither links nor a signature");
+            text.line("can't be verified: its format has neither a hash chain nor a signature");
             return text;
         }
     };
-    text.line(format!("every line is linked; signed with {vouches}: {}", archive.signer.as_deref().unwrap_or_default()));
+    text.line(format!("hash chain valid; signed with {vouches}: {}", archive.signer.as_deref().unwrap_or_default()));
     if !archive.redacted.is_empty() {
         let redacted = words::count(archive.redacted.len(), "event");
-        text.line(format!("{redacted} redacted: content not provable, place and order proven"));
+        text.line(format!("{redacted} redacted: order verified, content not"));
     }
     if let Some(damage) = &archive.damage {
-        text.line(format!("it ends where its journal could not be read any more: {damage}"));
+        text.line(format!("incomplete, its journal was damaged: {damage}"));
     }
     text
 }
@@ -85,7 +90,7 @@ fn verify_journal(app: &App) -> Outcome {
     match app.ui.format {
         Format::Table => {
             let records = usize::try_from(report.records).unwrap_or(usize::MAX);
-            let sound = if report.damage.is_none() { "all good" } else { "good before the damage" };
+            let sound = if report.damage.is_none() { "all valid" } else { "valid before the damage" };
             app.ui.data(&format!(
                 "{} of {} in {}, {sound}\nhead {}\n",
                 words::count(records, "record"),
@@ -110,9 +115,9 @@ fn verify_journal(app: &App) -> Outcome {
 
 fn damaged(damage: &Damage) -> Failure {
     let next = if damage.at_tail {
-        "`windlass resume`; it cuts this last, never acknowledged commit off and says so"
+        "`windlass resume` removes this incomplete last write; no progress is lost"
     } else {
-        "restore the journal from a copy; without one, `windlass repair` keeps what stands before the damage"
+        "restore a copy of the journal; without one, `windlass repair` keeps everything before the damage"
     };
     Failure::new(Kind::Damaged, in_words(damage), next)
 }
@@ -120,7 +125,7 @@ fn damaged(damage: &Damage) -> Failure {
 /// Where the log is damaged, in one line.
 pub(crate) fn in_words(damage: &Damage) -> String {
     let Damage { record, segment, offset, detail, .. } = damage;
-    format!("the log is damaged at record {record} ({segment}, byte {offset}): {detail}")
+    format!("the journal is damaged at record {record} ({segment}, byte {offset}): {detail}")
 }
 
 /// Where the log is damaged, for programs.

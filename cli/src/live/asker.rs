@@ -3,7 +3,7 @@
 use tokio::task::JoinHandle;
 use windlass_engine::RunId;
 
-/// Reads answers from the terminal beside the event loop. While somebody thinks, a paused clock stands still.
+/// Reads answers from the terminal beside the event loop. While a person thinks, a paused clock stands still.
 #[derive(Default)]
 pub(crate) struct Asker {
     /// A read that is under way; it cannot be broken off, so the next question takes it over.
@@ -41,7 +41,7 @@ impl Asker {
         self.question = None;
     }
 
-    /// The next answer; waits for ever while nobody is asked.
+    /// The next answer; waits indefinitely while no question is open.
     pub(crate) async fn answer(&mut self) -> Said {
         let (Some(reading), true) = (&mut self.reading, self.question.is_some()) else { return std::future::pending().await };
         let line = reading.await.ok().flatten();

@@ -2,110 +2,107 @@
 
 use std::time::Duration;
 
-use console::Style;
-use windlass_engine::Timestamp;
+use windlass_activities::condition::Severity;
 use windlass_engine::view::{RunStatus, StepKind, StepState, StepView};
+use windlass_engine::{OpenRun, Timestamp};
 
 use crate::live::board::Board;
-use crate::render::logbook;
-use crate::render::status::is_shown;
-use crate::ui::Ui;
+use crate::live::canvas::Canvas;
+use crate::render::cause::{self, Outlook, Situation, rough};
+use crate::render::{logbook, rollout};
 use crate::words;
 
-/// The room and the colours that a frame has.
-pub(crate) struct Canvas {
-    pub(crate) width: usize,
-    pub(crate) height: usize,
-    head: Style,
-    good: Style,
-    bad: Style,
-    now: Style,
-    dim: Style,
-}
-
-impl Canvas {
-    /// A canvas of a size, in the colours that stderr can show.
-    pub(crate) fn new(ui: &Ui, width: usize, height: usize) -> Self {
-        let on = |style: Style| ui.on_err(style);
-        Self {
-            width,
-            height,
-            head: on(Style::new().bold()),
-            good: on(Style::new().green()),
-            bad: on(Style::new().red()),
-            now: on(Style::new().cyan().bold()),
-            dim: on(Style::new().dim()),
-        }
-    }
-
-    /// `left … right`, exactly as wide as the canvas at the most.
-    fn row(&self, left: &str, right: &str, style: &Style) -> String {
-        let room = self.width.saturating_sub(console::measure_text_width(right) + 2).max(8);
-        let left = console::truncate_str(left, room, "…");
-        let gap = self.width.saturating_sub(console::measure_text_width(&left) + console::measure_text_width(right));
-        format!("{}{}{}", style.apply_to(left), " ".repeat(gap), self.dim.apply_to(right))
-    }
-}
+/// The finished steps that are named.
+const DONE: usize = 2;
 
 /// The planned steps that are shown ahead of the current one.
-const AHEAD: usize = 4;
+const AHEAD: usize = 3;
 
-/// The lines of an explanation that are shown; the rest is in `windlass status`.
-const WHY_LINES: usize = 4;
+/// What merely takes its time is told in so many lines; `windlass status` has it all.
+const WAITS: usize = 3;
+
+/// Lines of a table that say something: its title, its header and two nodes.
+const TABLE: usize = 4;
 
 /// Draws one run.
 pub(crate) fn frame(board: &Board, now: Timestamp, canvas: &Canvas) -> Vec<String> {
-    let mut top = header(board, now, canvas);
-    let under_way: Vec<String> =
-        board.view.current().filter(|step| is_shown(step)).flat_map(|step| current(board, step, now, canvas)).collect();
-    let ahead = ahead(board, canvas);
-    // What is done gets what is left of the screen; one line stays free for the cursor.
-    let room = canvas.height.saturating_sub(top.len() + under_way.len() + ahead.len() + 1);
-    top.extend(done(board, room, canvas));
-    top.extend(under_way);
-    top.extend(ahead);
-    top.truncate(canvas.height.saturating_sub(1).max(1));
-    top
+    let situation = board.at(now);
+    let mut lines = header(board, &situation, canvas);
+    let (mut done, mut ahead) = (done(board, canvas), ahead(&situation, canvas));
+    let under_way = under_way(&situation, canvas);
+    // One line stays free for the cursor. What is short of room are first the steps ahead, then those that are done, then the nodes.
+    let mut room = canvas.height.saturating_sub(lines.len() + under_way.len() + 1);
+    let table = rollouts(&situation, canvas, usize::MAX).len().min(TABLE);
+    if done.len() + table + ahead.len() > room {
+        ahead.truncate(1);
+    }
+    if done.len() + table + ahead.len() > room {
+        done.truncate(1);
+    }
+    room = room.saturating_sub(done.len() + ahead.len());
+    lines.extend(done);
+    lines.extend(under_way);
+    lines.extend(rollouts(&situation, canvas, room));
+    lines.extend(ahead);
+    lines.truncate(canvas.height.saturating_sub(1).max(1));
+    lines
 }
 
 /// Draws one run among several: its head and what it is at.
 pub(crate) fn brief(board: &Board, now: Timestamp, canvas: &Canvas) -> Vec<String> {
-    let mut lines = header(board, now, canvas);
-    lines.extend(board.view.current().filter(|step| is_shown(step)).flat_map(|step| current(board, step, now, canvas)));
+    let situation = board.at(now);
+    let mut lines = header(board, &situation, canvas);
+    lines.extend(under_way(&situation, canvas));
     lines
 }
 
-fn header(board: &Board, now: Timestamp, canvas: &Canvas) -> Vec<String> {
+fn header(board: &Board, situation: &Situation<'_>, canvas: &Canvas) -> Vec<String> {
     let state = &board.view.state;
-    let end = board.view.ended_at.unwrap_or(now);
-    let id = state.run.to_string();
-    let cluster = state.cluster.as_ref().map(|id| format!("  cluster {id}")).unwrap_or_default();
-    let title = format!("{}{cluster}  run …{}", state.workflow, &id[id.len() - 12..]);
-    let mut lines = vec![canvas.row(&title, &words::duration(end.since(state.started_at)), &canvas.head)];
+    let elapsed = words::duration(board.view.ended_at.unwrap_or(situation.now).since(state.started_at));
+    let mut lines = vec![canvas.row(&title(state, canvas.width.saturating_sub(elapsed.len() + 2)), &elapsed, &canvas.head)];
     let status = board.view.status();
     let said = match status {
         RunStatus::Running => board.status.clone(),
-        RunStatus::Waiting => Some("waiting".to_owned()),
+        RunStatus::Waiting if board.view.open_gates().next().is_some() => Some("waiting for approval".to_owned()),
+        RunStatus::Waiting => board.status.clone().or_else(|| Some("waiting".to_owned())),
         RunStatus::Parked if state.paused.is_some() => logbook::standstill(state),
         RunStatus::Parked | RunStatus::Completed | RunStatus::Failed | RunStatus::Cancelled => Some(status.to_string()),
     };
     let cancelling = if state.cancelling && !status.is_end() { "being cancelled: " } else { "" };
-    let rest = board.rest(now).filter(|rest| !status.is_end() && !rest.is_zero());
-    let rest = rest.map(|rest| format!("about {} to go", words::duration(rest))).unwrap_or_default();
-    if said.is_some() || !rest.is_empty() {
-        lines.push(canvas.row(&format!("{cancelling}{}", said.unwrap_or_default()), &rest, &canvas.dim));
+    let outlook = match situation.outlook() {
+        Outlook::Unknown => String::new(),
+        Outlook::Left(left) if left.is_zero() => String::new(),
+        Outlook::Left(left) => format!("about {} left", rough(left)),
+        Outlook::Overdue(late) => format!("overdue by {}", rough(late)),
+    };
+    if said.is_some() || !outlook.is_empty() {
+        lines.push(canvas.row(&format!("{cancelling}{}", said.unwrap_or_default()), &outlook, &canvas.dim));
     }
     lines
 }
 
-fn done(board: &Board, room: usize, canvas: &Canvas) -> Vec<String> {
-    let over: Vec<&StepView> = board.view.steps.iter().filter(|step| step.state.is_over()).collect();
-    let shown = if over.len() > room { room.saturating_sub(1) } else { over.len() };
+/// `eus-update to 4.18  run 3f2a91cc  cluster 5a2c0f6e`; the cluster as far as there is room.
+fn title(run: &OpenRun, room: usize) -> String {
+    let input = run.input.to_value();
+    let release = input["target"].as_str().or_else(|| input["planned"]["release"]["version"].as_str());
+    let to = release.map(|release| format!(" to {release}")).unwrap_or_default();
+    let title = format!("{}{to}  run {:#}", run.workflow, run.run);
+    let cluster = run.cluster.as_deref().unwrap_or_default();
+    let short = cluster.split('-').next().unwrap_or_default();
+    let mut whole = [cluster, short].into_iter().filter(|id| !id.is_empty()).map(|id| format!("{title}  cluster {id}"));
+    whole.find(|title| title.len() <= room).unwrap_or(title)
+}
+
+fn done(board: &Board, canvas: &Canvas) -> Vec<String> {
+    let over: Vec<&StepView> = board.view.steps.iter().filter(|step| step.state.is_over() && cause::is_shown(step)).collect();
+    let (folded, named) = over.split_at(over.len().saturating_sub(DONE));
     let mut lines = Vec::new();
-    if over.len() > shown && room > 0 {
-        lines.push(canvas.row(&format!(" ✓ {} before", words::count(over.len() - shown, "step")), "", &canvas.dim));
+    if !folded.is_empty() {
+        let failed = folded.iter().filter(|step| step.state == StepState::Failed).count();
+        let failed = if failed == 0 { String::new() } else { format!(", {failed} of them failed") };
+        lines.push(canvas.row(&format!(" ✓ {} done{failed}", words::count(folded.len(), "step")), "", &canvas.dim));
     }
-    for step in &over[over.len() - shown..] {
+    for step in named {
         let took = step.ended_at.map(|end| words::duration(end.since(step.started_at))).unwrap_or_default();
         let tries = if step.attempts > 1 { format!("attempt {}, ", step.attempts) } else { String::new() };
         let (mark, style) = match step.state {
@@ -120,63 +117,68 @@ fn done(board: &Board, room: usize, canvas: &Canvas) -> Vec<String> {
     lines
 }
 
-fn current(board: &Board, step: &StepView, now: Timestamp, canvas: &Canvas) -> Vec<String> {
+fn under_way(situation: &Situation<'_>, canvas: &Canvas) -> Vec<String> {
+    situation.steps().into_iter().flat_map(|step| current(situation, step, canvas)).collect()
+}
+
+/// A step that is not over, with what holds it up: problems in full, the rest as far as it helps.
+fn current(situation: &Situation<'_>, step: &StepView, canvas: &Canvas) -> Vec<String> {
     let mark = match (&step.kind, step.state) {
         (StepKind::Gate { .. }, _) => "?",
         (_, StepState::RetryDue { .. } | StepState::InDoubt) => "!",
         (_, _) => "▸",
     };
-    let elapsed = words::duration(now.since(step.started_at));
-    let expected = board.expectation(step).filter(|planned| planned.p50_seconds > 60);
-    let expected = expected.map(|planned| {
-        let (p50, p90) = (Duration::from_secs(planned.p50_seconds), Duration::from_secs(planned.p90_seconds));
-        format!(" of about {} (at most {})", words::duration(p50), words::duration(p90))
-    });
-    let right = format!("{elapsed}{}", expected.unwrap_or_default());
-    let mut lines = vec![canvas.row(&format!(" {mark} {}", step.summary), &right, &canvas.now)];
-    let mut below = |text: &str| lines.push(canvas.row(&format!("     {text}"), "", &canvas.dim));
-    match step.state {
-        StepState::RetryDue { due_at } if due_at > now => {
-            below(&format!("attempt {} failed; next in {}", step.attempts, words::duration(due_at.since(now))));
-        }
-        StepState::InDoubt => below("an attempt's end is unknown; looking whether it took effect"),
-        StepState::RetryDue { .. }
-        | StepState::Running
-        | StepState::Waiting
-        | StepState::Done
-        | StepState::Skipped
-        | StepState::Failed
-        | StepState::GivenUp => {}
+    let mut lines = canvas.rows(&format!(" {mark} {}", step.summary), &situation.pace(step), &canvas.now);
+    let below = |text: &str| canvas.text(&format!("   {text}"), &canvas.dim);
+    if let StepState::RetryDue { due_at } = step.state {
+        let next = words::duration(due_at.since(situation.now));
+        lines.extend(below(&format!("attempt {} failed, the next one is in {next}", step.attempts)));
     }
-    match (board.why(step), &step.error) {
-        (Some((why, since)), _) => {
-            for line in why.lines().flat_map(|line| line.split("; ")).take(WHY_LINES) {
-                below(line);
-            }
-            let stands = now.since(since);
-            if stands >= STANDSTILL {
-                below(&format!("(nothing new for {})", words::duration(stands)));
-            }
-        }
-        (None, Some(error)) => below(&words::one_line(&error.message, 200)),
-        (None, None) => {}
+    if step.state == StepState::InDoubt {
+        lines.extend(below("interrupted: checking whether it took effect"));
+    }
+    let report = situation.report(step);
+    if let (true, Some(error)) = (report.findings.is_empty(), &step.error) {
+        lines.extend(below(&error.message));
+    }
+    let (grave, light): (Vec<_>, Vec<_>) = report.findings.iter().partition(|finding| finding.severity <= Severity::Slow);
+    for finding in &grave {
+        lines.extend(canvas.text(&format!("   {}", cause::line(finding, situation.now)), &canvas.bad));
+        lines.extend(finding.look.iter().flat_map(|look| below(&format!("   {look}"))));
+    }
+    let light = light.into_iter().filter(|finding| !cause::is_in_table(finding, &report.rollouts));
+    let light = light.map(|finding| canvas.row(&format!("   {}", cause::line(finding, situation.now)), "", &canvas.dim));
+    lines.extend(light.take(if grave.is_empty() { WAITS } else { 1 }));
+    if let (true, Some(quiet)) = (grave.is_empty(), situation.quiet_for(step)) {
+        lines.extend(below(&format!("(nothing new for {})", rough(quiet))));
     }
     lines
 }
 
-/// A wait that says the same for so long deserves a remark.
-const STANDSTILL: Duration = Duration::from_secs(120);
+/// The nodes of the pools that roll out, on so many lines at most.
+fn rollouts(situation: &Situation<'_>, canvas: &Canvas, room: usize) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for pool in situation.rollouts() {
+        let room = room.saturating_sub(lines.len());
+        // The title, the header and what is left out take a line each.
+        let table = |rows: usize| rollout::table(&pool, situation.now, Some(canvas.width.saturating_sub(3)), rows);
+        let whole = table(usize::MAX);
+        let table = if whole.len() <= room { whole } else { table(room.saturating_sub(3)) };
+        lines.extend(table.into_iter().take(room).map(|line| format!("   {line}")));
+    }
+    lines
+}
 
-fn ahead(board: &Board, canvas: &Canvas) -> Vec<String> {
-    if board.view.status().is_end() {
+fn ahead(situation: &Situation<'_>, canvas: &Canvas) -> Vec<String> {
+    if situation.view.status().is_end() {
         return Vec::new();
     }
-    let ahead = board.ahead();
+    let ahead = situation.ahead();
     let mut lines: Vec<String> = Vec::new();
     for planned in ahead.iter().take(AHEAD) {
-        let gate = planned.gate.as_ref().filter(|_| !planned.is_gate()).map(|gate| format!(" (gate {gate})")).unwrap_or_default();
+        let gate = if planned.is_gate() { ": asks for approval" } else { "" };
         let expected = Duration::from_secs(planned.p50_seconds);
-        let expected = if expected.as_secs() > 60 { format!("about {}", words::duration(expected)) } else { String::new() };
+        let expected = if expected.as_secs() > 60 { format!("about {}", rough(expected)) } else { String::new() };
         lines.push(canvas.row(&format!(" · {}{gate}", planned.summary), &expected, &canvas.dim));
     }
     if ahead.len() > AHEAD {

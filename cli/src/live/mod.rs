@@ -2,9 +2,18 @@
 
 mod asker;
 mod board;
+mod canvas;
+mod feed;
 mod frame;
+mod printed;
+mod remote;
 mod screen;
+mod signals;
 mod stage;
 
-pub(crate) use board::foresees;
-pub(crate) use stage::{Ending, Feed, Stage, Teller};
+pub(crate) use crate::render::cause::foresees;
+pub(crate) use board::Board;
+pub(crate) use feed::{Feed, Teller};
+pub(crate) use remote::watch_remote;
+pub(crate) use screen::Screen;
+pub(crate) use stage::{Ending, Stage};

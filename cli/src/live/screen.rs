@@ -4,69 +4,65 @@ use std::io::Write;
 
 use console::Term;
 
-use crate::live::frame::Canvas;
+use crate::live::canvas::Canvas;
 use crate::ui::Ui;
 
-/// The region and how many lines it has now.
+/// The region and the lines that it has now.
 pub(crate) struct Screen {
     term: Term,
-    drawn: usize,
-    last: Vec<String>,
-    hidden: bool,
+    drawn: Vec<String>,
+    columns: usize,
 }
 
 impl Screen {
     /// An empty region on stderr.
     pub(crate) fn new() -> Self {
-        Self { term: Term::stderr(), drawn: 0, last: Vec::new(), hidden: false }
+        Self { term: Term::stderr(), drawn: Vec::new(), columns: 0 }
     }
 
-    /// The room that there is now; the window may have changed.
+    /// The columns that there are now; the window may have changed.
+    pub(crate) fn columns(&self) -> usize {
+        usize::from(self.term.size().1).max(20)
+    }
+
+    /// The room that there is now.
     pub(crate) fn canvas(&self, ui: &Ui) -> Canvas {
-        let (rows, columns) = self.term.size();
-        Canvas::new(ui, usize::from(columns).saturating_sub(1).max(20), usize::from(rows).max(6))
+        Canvas::new(ui, self.columns() - 1, usize::from(self.term.size().0).max(6))
     }
 
     /// Replaces what is drawn.
     pub(crate) fn draw(&mut self, lines: Vec<String>) {
-        if lines == self.last && self.drawn == lines.len() {
+        let columns = self.columns();
+        if lines == self.drawn && columns == self.columns {
             return;
         }
-        let mut text = String::new();
-        if !self.hidden {
-            text.push_str("\x1b[?25l");
-            self.hidden = true;
-        }
-        text.push_str(&up(self.drawn));
+        // The cursor is hidden within the write alone: a process that is stopped or killed leaves it visible.
+        let mut text = format!("\x1b[?25l{}", self.top(columns));
         for line in &lines {
             text.push_str(line);
             text.push_str("\x1b[K\n");
         }
-        text.push_str("\x1b[J");
+        text.push_str("\x1b[J\x1b[?25h");
         self.write(&text);
-        self.drawn = lines.len();
-        self.last = lines;
+        (self.drawn, self.columns) = (lines, columns);
     }
 
     /// Takes the region away, for something that stays.
     pub(crate) fn clear(&mut self) {
-        let text = format!("{}\x1b[J{}", up(self.drawn), if self.hidden { "\x1b[?25h" } else { "" });
+        let text = format!("{}\x1b[J", self.top(self.columns()));
         self.write(&text);
-        self.forget();
+        self.drawn.clear();
     }
 
-    /// Leaves the region as it stands and gives the cursor back.
+    /// Leaves the region as it stands; the next one begins below it.
     pub(crate) fn leave(&mut self) {
-        if self.hidden {
-            self.write("\x1b[?25h");
-        }
-        self.forget();
+        self.drawn.clear();
     }
 
-    fn forget(&mut self) {
-        self.hidden = false;
-        self.drawn = 0;
-        self.last.clear();
+    /// Moves to the top of the region. A window that was made narrower has broken its lines.
+    fn top(&self, columns: usize) -> String {
+        let rows: usize = self.drawn.iter().map(|line| rows(line, columns)).sum();
+        if rows == 0 { String::new() } else { format!("\x1b[{rows}A\r") }
     }
 
     fn write(&mut self, text: &str) {
@@ -76,12 +72,21 @@ impl Screen {
     }
 }
 
-impl Drop for Screen {
-    fn drop(&mut self) {
-        self.leave();
-    }
+/// How many rows of the terminal a line takes.
+fn rows(line: &str, columns: usize) -> usize {
+    console::measure_text_width(line).max(1).div_ceil(columns.max(1))
 }
 
-fn up(lines: usize) -> String {
-    if lines == 0 { String::new() } else { format!("\x1b[{lines}A\r") }
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_narrower_window_breaks_lines() {
+        let check = |line: &str, columns: usize, expect: usize| assert_eq!(rows(line, columns), expect, "{line:?}");
+        check("", 80, 1);
+        check(&"x".repeat(79), 80, 1);
+        check(&"x".repeat(79), 40, 2);
+        check(&format!("\x1b[31m{}\x1b[0m", "x".repeat(40)), 40, 1);
+    }
 }

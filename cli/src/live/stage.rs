@@ -1,57 +1,30 @@
 //! Watching runs: news in, frames or lines out, and a person's answers back.
 
+mod gates;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::broadcast::Receiver;
-use tokio::sync::broadcast::error::RecvError;
-use windlass_engine::control::{Request, What};
-use windlass_engine::remote::{Heard, Watch};
-use windlass_engine::view::{GateView, RunView};
-use windlass_engine::{Clock, CommandId, Progress, Record, RunId, Timestamp, Update, WorkerHandle};
+use tokio::time::MissedTickBehavior;
+use windlass_engine::remote::Heard;
+use windlass_engine::view::RunView;
+use windlass_engine::{Clock, CommandId, Progress, Record, RunId, Timestamp, Update};
 
 use crate::books::Books;
 use crate::failure::{Failure, Kind};
-use crate::live::asker::{Asker, Said};
+use crate::live::asker::Asker;
 use crate::live::board::Board;
+use crate::live::feed::{Feed, Teller, stop};
 use crate::live::frame;
+use crate::live::printed::Printed;
 use crate::live::screen::Screen;
+use crate::live::signals::{Signals, Told};
+use crate::notify::Notifier;
+use crate::render::cause::Outlook;
 use crate::render::logbook::Logbook;
-use crate::tell;
 use crate::ui::Ui;
 use crate::words;
-
-/// Where news comes from.
-pub(crate) enum Feed {
-    /// The worker of this process.
-    Local(Receiver<Update>),
-    /// The worker of another process.
-    Remote(Watch),
-}
-
-impl Feed {
-    /// The next news; `None` when the worker has gone.
-    async fn next(&mut self) -> Option<Heard> {
-        match self {
-            Self::Local(updates) => match updates.recv().await {
-                Ok(update) => Some(Heard::Update(update)),
-                Err(RecvError::Lagged(missed)) => Some(Heard::Missed(missed)),
-                Err(RecvError::Closed) => None,
-            },
-            Self::Remote(watch) => watch.next().await.ok().flatten(),
-        }
-    }
-}
-
-/// How a person's answer reaches the run.
-pub(crate) enum Teller {
-    /// The worker of this process.
-    Local(WorkerHandle),
-    /// Whoever holds the journal.
-    Remote(std::path::PathBuf, Arc<dyn Clock>),
-}
 
 /// Why the watching ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -68,8 +41,14 @@ struct Rejection(Option<String>);
 /// A frame is drawn so often at the most: faster is not seen.
 const FRAME: Duration = Duration::from_millis(66);
 
-/// A wait that changes its words all the time is told so often at the most when lines are printed.
-const TOLD_AGAIN: Duration = Duration::from_secs(60);
+/// How often the pace of a run is printed.
+const PACE: Duration = Duration::from_secs(5);
+
+/// Where lines are printed, a run that needs a person says so again after this long.
+const CALLED_AGAIN: Duration = Duration::from_secs(3600);
+
+/// A window is looked at this often, for durations that grow and a size that changed.
+const TICK: Duration = Duration::from_secs(1);
 
 /// The view of what is going on.
 pub(crate) struct Stage<'a> {
@@ -81,7 +60,11 @@ pub(crate) struct Stage<'a> {
     boards: BTreeMap<RunId, Board>,
     screen: Option<Screen>,
     logbooks: BTreeMap<RunId, Logbook>,
-    told: BTreeMap<(RunId, CommandId), Timestamp>,
+    printed: BTreeMap<(RunId, CommandId), Printed>,
+    /// Why runs need a person, and when that was said last.
+    called: BTreeMap<RunId, (String, Timestamp)>,
+    /// What attempts reported before the watching began.
+    earlier: Vec<Progress>,
     asker: Asker,
     /// A person said no at the gate in question, for this reason, and is asked whether the run shall end.
     rejecting: Option<Rejection>,
@@ -90,6 +73,10 @@ pub(crate) struct Stage<'a> {
     ticks: bool,
     /// While the past is read: it is not told again.
     quiet: bool,
+    /// When the pace of a run was printed last, if that stands for its log.
+    paced_at: Option<Instant>,
+    /// Calls a person who is not looking.
+    notifier: Option<Notifier>,
 }
 
 impl<'a> Stage<'a> {
@@ -103,20 +90,77 @@ impl<'a> Stage<'a> {
             boards: BTreeMap::new(),
             screen: ui.draws.then(Screen::new),
             logbooks: BTreeMap::new(),
-            told: BTreeMap::new(),
+            printed: BTreeMap::new(),
+            called: BTreeMap::new(),
+            earlier: Vec::new(),
             asker: Asker::default(),
             rejecting: None,
             drawn_at: None,
             ticks: true,
             quiet: false,
+            paced_at: None,
+            notifier: None,
         }
     }
 
-    /// Time jumps from news to news: nothing to redraw in between.
+    /// A person who is not looking is called when one is needed.
+    #[must_use]
+    pub(crate) fn notifying(mut self, notifier: Notifier) -> Self {
+        self.notifier = Some(notifier);
+        self
+    }
+
+    fn notify(&mut self) {
+        let Some(notifier) = &mut self.notifier else { return };
+        let now = self.clock.now();
+        let lines: Vec<String> = self.boards.values().flat_map(|board| notifier.look(board, now)).collect();
+        for line in lines {
+            self.say(&line);
+        }
+    }
+
+    /// Lets the commands end that call a person, within their limit.
+    pub(crate) async fn notified(&mut self) {
+        if let Some(notifier) = &mut self.notifier {
+            for line in notifier.finish().await {
+                self.ui.talk(&line);
+            }
+        }
+    }
+
+    /// Knows from the start what attempts reported last.
+    #[must_use]
+    pub(crate) fn with_progress(mut self, progress: Vec<Progress>) -> Self {
+        self.earlier = progress;
+        self
+    }
+
+    /// Time jumps from news to news: nothing to redraw in between, and a log of months would pass in seconds.
     #[must_use]
     pub(crate) fn jumping(mut self) -> Self {
         self.ticks = false;
+        self.paced_at = (!self.ui.verbose()).then(Instant::now);
         self
+    }
+
+    /// Prints how far a run has come, now and then, where neither a frame nor a log shows it.
+    fn pace(&mut self) {
+        let is_due = self.paced_at.is_some_and(|at| at.elapsed() >= PACE);
+        if !is_due || self.screen.is_some() {
+            return;
+        }
+        self.paced_at = Some(Instant::now());
+        let now = self.clock.now();
+        for board in self.boards.values() {
+            let situation = board.at(now);
+            let done = now.since(board.view.state.started_at);
+            let left = match situation.outlook() {
+                Outlook::Left(left) => format!(", about {} to go", words::duration(left)),
+                Outlook::Unknown | Outlook::Overdue(_) => String::new(),
+            };
+            let step = situation.steps().first().map(|step| format!(": {}", step.summary)).unwrap_or_default();
+            self.ui.talk(&format!("{} simulated{left}{step}", words::duration(done)));
+        }
     }
 
     /// Shows runs until the worker of this process is done.
@@ -126,24 +170,31 @@ impl<'a> Stage<'a> {
         teller: &Teller,
         worker: Option<&mut tokio::task::JoinHandle<T>>,
     ) -> Result<(Ending, Option<T>), Failure> {
-        let mut interrupts = Interrupts::new()?;
+        let mut signals = Signals::new()?;
+        let mut ticks = tokio::time::interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut ending = Ending::Settled;
         let mut worker = worker;
         let remote = worker.is_none();
         self.quiet = true;
         self.catch_up();
         self.quiet = false;
+        std::mem::take(&mut self.earlier).iter().for_each(|progress| self.progress(progress));
         loop {
+            self.notify();
             self.ask_if_needed();
             self.draw();
+            self.pace();
             if remote && self.settled() {
                 break;
             }
-            let ticks = self.ticks;
             tokio::select! {
                 heard = feed.next() => match heard {
                     Some(heard) => self.hear(heard),
-                    None => break,
+                    None => {
+                        self.catch_up();
+                        break;
+                    }
                 },
                 done = ended(&mut worker) => {
                     self.drain(&mut feed);
@@ -156,12 +207,18 @@ impl<'a> Stage<'a> {
                         if stop(teller) { break }
                     }
                 }
-                () = interrupts.next() => {
-                    self.interrupted(ending, remote);
-                    ending = Ending::Interrupted;
-                    if stop(teller) { break }
+                told = signals.next() => match told {
+                    Told::Continue => self.continued(),
+                    Told::Stop => {
+                        self.interrupted(ending, remote);
+                        ending = Ending::Interrupted;
+                        if stop(teller) { break }
+                    }
+                },
+                _ = ticks.tick(), if self.ticks => {
+                    self.drawn_at = None;
+                    self.call_person();
                 }
-                () = tick(ticks) => self.drawn_at = None,
             }
         }
         self.finish();
@@ -222,7 +279,7 @@ impl<'a> Stage<'a> {
                 None => false,
             },
         };
-        if fresh && self.screen.is_none() {
+        if fresh && self.prints_log() {
             let logbook = self.logbooks.entry(record.run).or_insert_with(Logbook::plain);
             let lines = logbook.lines(record);
             for line in lines.lines().filter(|_| !self.quiet) {
@@ -234,15 +291,38 @@ impl<'a> Stage<'a> {
     fn progress(&mut self, progress: &Progress) {
         let Some(board) = self.boards.get_mut(&progress.run) else { return };
         board.hear(progress);
-        if self.screen.is_some() {
+        if !self.prints_log() {
             return;
         }
         let (key, now) = ((progress.run, progress.command), self.clock.now());
-        let soon = self.told.get(&key).is_some_and(|told| now.since(*told) < TOLD_AGAIN);
-        if !soon {
-            self.told.insert(key, now);
-            let text = words::one_line(&progress.text, 300);
-            self.ui.talk(&format!("{}              … {text}", words::clock(now)));
+        let new = Printed::new(progress, now);
+        if self.printed.get(&key).is_none_or(|known| new.is_news_after(known)) {
+            for line in &new.lines {
+                self.ui.talk(&format!("{}              … {line}", words::clock(now)));
+            }
+            self.printed.insert(key, new);
+        }
+    }
+
+    fn prints_log(&self) -> bool {
+        self.screen.is_none() && self.paced_at.is_none()
+    }
+
+    /// Notices when a run begins to need a person. A frame shows it; where lines are printed, it is said now and every hour.
+    fn call_person(&mut self) {
+        let now = self.clock.now();
+        for (run, board) in &self.boards {
+            let Some(why) = board.needs_person(now) else {
+                self.called.remove(run);
+                continue;
+            };
+            let is_known = self.called.get(run).is_some_and(|(known, at)| *known == why && now.since(*at) < CALLED_AGAIN);
+            if !is_known {
+                if self.screen.is_none() {
+                    self.ui.talk(&format!("{}              needs a person: {why}", words::clock(now)));
+                }
+                self.called.insert(*run, (why, now));
+            }
         }
     }
 
@@ -266,85 +346,13 @@ impl<'a> Stage<'a> {
         self.drawn_at = Some(Instant::now());
     }
 
-    /// Puts a question for the first gate that is open, and takes back one that somebody else has answered.
-    fn ask_if_needed(&mut self) {
-        let open = |board: &Board, gate: &str| board.view.open_gates().any(|open| open.name == gate);
-        if let Some((run, gate)) = self.asker.question().cloned() {
-            if self.boards.get(&run).is_some_and(|board| open(board, &gate)) {
-                return;
-            }
-            self.withdraw();
-            self.ui.talk("\ndecided elsewhere");
+    /// After Ctrl-Z and `fg` other things stand where the frame was, or the question.
+    fn continued(&mut self) {
+        if let Some(screen) = &mut self.screen {
+            screen.leave();
         }
-        if !self.ui.asks {
-            return;
-        }
-        let gates = self.boards.iter().flat_map(|(run, board)| board.view.open_gates().map(move |gate| (*run, gate)));
-        let first = gates.map(|(run, gate)| (run, gate.name.clone(), gate.text.clone())).next();
-        if let Some((run, gate, text)) = first {
-            self.drawn_at = None;
-            self.draw();
-            if let Some(screen) = &mut self.screen {
-                screen.leave();
-            }
-            self.ui.talk(&format!("\nGate {gate}:\n{text}"));
-            self.prompt();
-            self.asker.ask(run, &gate);
-        }
-    }
-
-    fn prompt(&self) {
-        self.ui.talk(match self.rejecting {
-            None => "[y]es, [l]ater, or [n]o, which ends the run? A reason may follow, as in: y checked the graphs",
-            Some(_) => {
-                "This ends the run permanently; it can't be continued. What it paused is resumed where that reboots no node.\n\
-                 End the run? [y]es, [n]o, or [l]ater to leave it waiting at this gate"
-            }
-        });
-    }
-
-    fn withdraw(&mut self) {
-        self.asker.withdraw();
-        self.rejecting = None;
-    }
-
-    /// Passes an answer on; `true` if the person wants to decide later.
-    async fn answered(&mut self, said: Said, teller: &Teller) -> Result<bool, Failure> {
-        let Some((run, gate)) = self.asker.question().cloned() else { return Ok(false) };
-        let (what, reason) = match (said, self.rejecting.take()) {
-            (Said::Approve(more), Some(Rejection(reason))) => (What::Reject { gate }, reason.or(more)),
-            (Said::Approve(reason), None) => {
-                let seen = self.boards.get(&run).and_then(|board| board.view.open_gates().find(|open| open.name == gate));
-                (What::Approve { seen: seen.map(GateView::digest), gate, in_advance: false, plan: None }, reason)
-            }
-            (Said::Later, _) => {
-                self.withdraw();
-                return Ok(true);
-            }
-            (Said::Reject(reason), None) => {
-                self.rejecting = Some(Rejection(reason));
-                self.prompt();
-                self.asker.ask(run, &gate);
-                return Ok(false);
-            }
-            // No to the end of the run leads back to the gate.
-            (Said::Reject(_), Some(_)) | (Said::Unclear, None) => {
-                self.prompt();
-                self.asker.ask(run, &gate);
-                return Ok(false);
-            }
-            (Said::Unclear, pending @ Some(_)) => {
-                self.rejecting = pending;
-                self.prompt();
-                self.asker.ask(run, &gate);
-                return Ok(false);
-            }
-        };
-        self.withdraw();
-        deliver(teller, tell::request(run, reason, what)).await?;
-        // The event is on its way; without this the question would be put again.
-        self.catch_up();
-        Ok(false)
+        self.drawn_at = None;
+        self.put_question();
     }
 
     fn interrupted(&mut self, ending: Ending, remote: bool) {
@@ -353,9 +361,11 @@ impl<'a> Stage<'a> {
             std::process::exit(130);
         }
         self.withdraw();
-        let line =
-            if remote { "leaving; the worker goes on" } else { "stopping after what is in flight; once more kills at once" };
-        self.say(line);
+        self.say(if remote {
+            "No longer watching. The run continues in its worker."
+        } else {
+            "Stopping; a write in progress is finished first. Press Ctrl-C again to quit now."
+        });
     }
 
     /// Whether the run of interest needs nothing more from a worker.
@@ -378,6 +388,7 @@ impl<'a> Stage<'a> {
     }
 
     fn finish(&mut self) {
+        self.notify();
         self.withdraw();
         self.drawn_at = None;
         self.draw();
@@ -387,63 +398,12 @@ impl<'a> Stage<'a> {
     }
 }
 
-/// Stops a worker of this process, which then ends by itself; `true` if there is none to wait for.
-fn stop(teller: &Teller) -> bool {
-    match teller {
-        Teller::Local(handle) => {
-            handle.stop();
-            false
-        }
-        Teller::Remote(..) => true,
-    }
-}
-
-async fn deliver(teller: &Teller, request: Request) -> Result<(), Failure> {
-    match teller {
-        Teller::Local(handle) => match handle.tell(request).await {
-            // Decided by somebody else in this very moment.
-            Ok(Ok(()) | Err(_)) | Err(_) => Ok(()),
-        },
-        Teller::Remote(dir, clock) => tell::tell(dir, clock, request).await.map(drop),
-    }
-}
-
 async fn ended<T>(worker: &mut Option<&mut tokio::task::JoinHandle<T>>) -> Result<T, Failure> {
     match worker {
         Some(worker) => worker.await.map_err(|e| {
-            let next = "`windlass resume`; nothing acknowledged is lost. This is a bug in windlass: please report it";
-            Failure::new(Kind::Failed, format!("the worker broke down: {e}"), next)
+            let next = "`windlass resume`; no progress was lost. This is a bug in windlass, please report it";
+            Failure::new(Kind::Failed, format!("the worker crashed: {e}"), next)
         }),
         None => std::future::pending().await,
-    }
-}
-
-async fn tick(ticks: bool) {
-    if ticks {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    } else {
-        std::future::pending::<()>().await;
-    }
-}
-
-/// Ctrl-C and SIGTERM.
-struct Interrupts {
-    int: Signal,
-    term: Signal,
-}
-
-impl Interrupts {
-    fn new() -> Result<Self, Failure> {
-        let listen = |kind: SignalKind| {
-            signal(kind).map_err(|e| Failure::new(Kind::Failed, format!("no signals can be received: {e}"), "retry"))
-        };
-        Ok(Self { int: listen(SignalKind::interrupt())?, term: listen(SignalKind::terminate())? })
-    }
-
-    async fn next(&mut self) {
-        tokio::select! {
-            _ = self.int.recv() => {}
-            _ = self.term.recv() => {}
-        }
     }
 }

@@ -24,12 +24,12 @@ use crate::ownership::Ownership;
 /// Where the records of a journal are kept besides.
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct MirrorArgs {
-    /// Keep every record in a second place too: a directory (a share), `cluster` for the cluster itself, or `none` to end that;
-    /// remembered for the next time
+    /// Copy every record to a second place: a directory (such as a share), `cluster` for the cluster itself, or `none` to stop;
+    /// remembered for later runs
     #[arg(long, value_name = "PLACE", global = true)]
     mirror: Option<String>,
-    /// Change nothing on the cluster before the mirror has the intent; remembered with the mirror. One in the cluster takes
-    /// nothing while its API is away
+    /// Don't change the cluster until the mirror has recorded the step; remembered with the mirror. A mirror in the cluster can't
+    /// record while the API is down
     #[arg(long, global = true)]
     mirror_required: bool,
 }
@@ -132,7 +132,7 @@ async fn save_state(dir: &Path, remembered: &Remembered, watch: &MirrorWatch) {
     let saved = tokio::task::spawn_blocking(move || now.save(&dir)).await;
     // What is written here is only shown; the mirror itself is asked before anything rests on it.
     if let Ok(Err(error)) = saved {
-        tracing::warn!(%error, "how the mirror stands could not be written down");
+        tracing::warn!(%error, "could not save the state of the mirror");
     }
 }
 
@@ -163,20 +163,17 @@ impl Mirror {
         let message = format!("mirror {target}: {why}");
         if state.refused {
             self.stop();
-            let next = format!("`windlass adopt --from {target}` takes what it has; or name another one with --mirror");
+            let next = format!("take over its runs with `windlass adopt --from {target}`, or use another mirror with --mirror");
             return Err(Failure::new(Kind::Failed, message, next));
         }
         if args.mirror.is_some() {
             self.stop();
-            let next = format!("make {target} usable, or name another one with --mirror");
+            let next = format!("make {target} available, or use another mirror with --mirror");
             return Err(Failure::with_advice(Kind::Failed, &message, &next));
         }
-        let meanwhile = if self.remembered.required {
-            "nothing is changed until it has the intent"
-        } else {
-            "it is brought up to date later"
-        };
-        app.ui.talk(&format!("{message}; {meanwhile}"));
+        let effect =
+            if self.remembered.required { "the cluster is not changed until it is back" } else { "it will be updated later" };
+        app.ui.talk(&format!("{message}; {effect}"));
         Ok(())
     }
 
@@ -191,7 +188,7 @@ impl Mirror {
         tokio::select! {
             _ = &mut following => {}
             () = after(&clock, PATIENCE) => {
-                app.ui.talk(&format!("mirror {}: it lacks the last records; the next worker brings them", remembered.target));
+                app.ui.talk(&format!("mirror {}: the last records are missing; the next worker adds them", remembered.target));
             }
         }
         following.abort();

@@ -53,7 +53,7 @@ impl Remembered {
         };
         serde_json::from_slice(&text).map(Some).map_err(|error| {
             let next = format!("remove {} and name the mirror again with --mirror", path.display());
-            Failure::new(Kind::Failed, format!("{} can't be understood: {error}", path.display()), next)
+            Failure::new(Kind::Failed, format!("can't parse {}: {error}", path.display()), next)
         })
     }
 

@@ -94,13 +94,13 @@ impl Place<'_> {
             },
             () = after(self.clock, PATIENCE) => "it does not answer".to_owned(),
         };
-        let message = format!("the mirror {from} still vouches for every change, and can't be told otherwise: {why}");
+        let message = format!("the mirror {from} is still marked as required, and that can't be changed: {why}");
         Err(Failure::new(Kind::Failed, message, format!("make {from} reachable, then retry")))
     }
 }
 
 fn nothing_to_require() -> Failure {
-    Failure::usage("there is no mirror that could be required", "name one with --mirror DIR, or --mirror cluster")
+    Failure::usage("--mirror-required needs a mirror", "name one with --mirror DIR, or --mirror cluster")
 }
 
 fn absolute(named: &str) -> Result<String, Failure> {

@@ -34,7 +34,7 @@ impl Source {
             Self::Directory(path) => {
                 let path = path.clone();
                 let read = tokio::task::spawn_blocking(move || read_directory(&path)).await;
-                read.map_err(|error| Failure::new(Kind::Failed, format!("reading the mirror broke down: {error}"), "retry"))?
+                read.map_err(|error| Failure::new(Kind::Failed, format!("reading the mirror crashed: {error}"), "retry"))?
             }
         };
         copies.and_then(|copies| adoptable(&copies)).map_err(|error| self.unusable(&error))
@@ -46,20 +46,20 @@ impl Source {
             (Self::Directory(_), MirrorError::Trouble(why)) => Failure::new(
                 Kind::Failed,
                 format!("mirror {name}: {why}"),
-                format!("check that {name} is there and mounted, then retry"),
+                format!("check that {name} exists and is mounted, then retry"),
             ),
             (Self::Directory(_), MirrorError::Refused(why)) => Failure::new(
                 Kind::Damaged,
                 format!("mirror {name}: {why}"),
-                format!("`windlass --journal {name}/JOURNAL verify` shows the extent; or adopt from another copy"),
+                format!("`windlass --journal {name}/JOURNAL verify` shows the damage; or adopt from another copy"),
             ),
             (Self::Cluster(_), MirrorError::Trouble(why)) => {
-                Failure::with_advice(Kind::Failed, &format!("mirror {name}: {why}"), "mend the cause, then retry")
+                Failure::with_advice(Kind::Failed, &format!("mirror {name}: {why}"), "fix this, then retry")
             }
             (Self::Cluster(_), MirrorError::Refused(why)) => Failure::new(
                 Kind::Damaged,
                 format!("mirror {name}: {why}"),
-                "`oc get secret -n windlass -l windlass.dev/journal` shows what is there; put it back as it was, or adopt from another copy",
+                "`oc get secret -n windlass -l windlass.dev/journal` shows what is there; restore it, or adopt from another copy",
             ),
         }
     }
@@ -67,8 +67,10 @@ impl Source {
     /// What to do if there is nothing in it.
     pub(crate) fn is_empty(&self) -> Failure {
         let next = match self {
-            Self::Directory(_) => "name the directory that --mirror named",
-            Self::Cluster(_) => "choose the cluster with --context or --kubeconfig; or name the directory that --mirror named",
+            Self::Directory(_) => "use the directory that was given to --mirror",
+            Self::Cluster(_) => {
+                "choose the cluster with --context or --kubeconfig; or use the directory that was given to --mirror"
+            }
         };
         Failure::not_found(format!("mirror {} has no open run", self.name()), next)
     }

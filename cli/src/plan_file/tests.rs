@@ -16,11 +16,15 @@ fn a_plan_is_written_for_its_owner_and_read_again() {
     write(file, &path, &key).unwrap();
     assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
     assert_eq!(read(&path, NOW, &[key.public()]).unwrap().plan, plan);
+    // As an editor on Windows saves it.
+    let text = format!("\u{feff}{}", std::fs::read_to_string(&path).unwrap().replace('\n', "\r\n"));
+    std::fs::write(&path, text).unwrap();
+    assert_eq!(read(&path, NOW, &[key.public()]).unwrap().plan, plan);
 }
 
 /// A device has no length, and no end.
 #[test]
 fn a_file_without_an_end_is_no_plan() {
     let refused = read(Path::new("/dev/zero"), NOW, &[]).unwrap_err();
-    assert_eq!(refused.message, "/dev/zero is no plan: it has more than 16777216 bytes");
+    assert_eq!(refused.message, "/dev/zero is not a plan file: it has more than 16777216 bytes");
 }

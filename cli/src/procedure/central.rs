@@ -10,7 +10,7 @@ use crate::failure::Failure;
 /// What the change of one member is told.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct CentralArgs {
-    /// The node, by its name in the cluster; a member that leaves and whose node is gone, by its address
+    /// The node's name; for a member whose node is gone, its address
     #[arg(long, value_name = "NODE")]
     pub(super) node: Option<String>,
     #[command(flatten)]
@@ -20,13 +20,13 @@ pub(crate) struct CentralArgs {
 /// What the exchange of a member is told.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct CentralReplaceArgs {
-    /// The node that leaves, by its name in the cluster; a member whose node is gone, by its address
+    /// The node that leaves; for a member whose node is gone, its address
     #[arg(long, value_name = "NODE")]
     pub(super) node: Option<String>,
-    /// The node that joins; the one that leaves may join again, with empty databases
+    /// The node that joins; it may be the one that leaves, which then starts with empty databases
     #[arg(long, value_name = "NODE")]
     pub(super) with: Option<String>,
-    /// Let the new one join before the old one leaves: never below three members, but not the vendor's order
+    /// Add the new member before removing the old one: never fewer than three members, but not the vendor's order
     #[arg(long)]
     add_first: bool,
     #[command(flatten)]
@@ -36,10 +36,10 @@ pub(crate) struct CentralReplaceArgs {
 /// What is settled besides.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct CentralTermsArgs {
-    /// How the disks of nodes are reached: `pod` for a short-lived pod, or ssh:USER
+    /// How to reach the disks of nodes: `pod` for a short-lived pod, or ssh:USER
     #[arg(long, value_name = "pod|ssh:USER", default_value = "pod")]
     host_access: String,
-    /// Move database files aside that lie on the joining node, instead of stopping at them
+    /// Move old database files on the joining node aside, instead of stopping if there are any
     #[arg(long)]
     move_stale: bool,
     #[command(flatten)]
@@ -52,7 +52,7 @@ impl CentralTermsArgs {
             None if self.host_access == "pod" => None,
             Some(("ssh", user)) if is_login(user) => Some(HostAccess::Ssh { user: user.to_owned() }),
             Some(_) | None => {
-                let message = format!("{:?} is no way to a node's disk", self.host_access);
+                let message = format!("{:?} is not a known way to reach a node's disk", self.host_access);
                 return Err(Failure::usage(message, "write it as in: --host-access pod, or --host-access ssh:root"));
             }
         };

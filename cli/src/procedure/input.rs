@@ -1,5 +1,6 @@
 //! The input of a run, whichever workflow it is for: what was asked, and what the plan pinned.
 
+use windlass_activities::PoolName;
 use windlass_activities::estimate::Estimates;
 use windlass_activities::windows::Calendar;
 use windlass_engine::foresee::{Deed, Foresight};
@@ -15,6 +16,7 @@ use windlass_workflows::{
 };
 
 use super::network::refuse_way_back;
+use super::terms::refuse_missing_programs;
 use crate::failure::{Failure, Kind};
 
 /// The input of a run.
@@ -44,7 +46,7 @@ impl Input {
         let unreadable = |e: serde_json::Error| {
             Failure::usage(format!("the input of {workflow} can't be read: {e}"), "plan again with this build")
         };
-        match workflow {
+        let input = match workflow {
             EUS_UPDATE => json.to().map(Self::Eus).map_err(unreadable),
             CLUSTER_UPDATE => json.to().map(Self::Cluster).map_err(unreadable),
             OVN_CENTRAL_REMOVE => json.to().map(Self::Remove).map_err(unreadable),
@@ -54,7 +56,13 @@ impl Input {
             OVN_TO_SDN => Err(refuse_way_back()),
             KURYR_TO_OVN => json.to().map(Self::FromKuryr).map_err(unreadable),
             other => Err(Failure::usage(format!("there is no workflow {other}"), "plan again with this build")),
+        }?;
+        if let Some(terms) = input.terms() {
+            // A plan may have been made on another machine.
+            refuse_missing_programs(&terms.probes)?;
+            terms.canary.as_ref().map_or(Ok(()), |spec| refuse_missing_programs(&spec.probes))?;
         }
+        Ok(input)
     }
 
     /// The registered name of the workflow that it is for.
@@ -82,7 +90,7 @@ impl Input {
             Self::ToOvn(input) | Self::ToSdn(input) => Json::of(input),
             Self::FromKuryr(input) => Json::of(input),
         };
-        written.map_err(|e| Failure::new(Kind::Failed, format!("the input can't be written down: {e}"), "plan again"))
+        written.map_err(|e| Failure::new(Kind::Failed, format!("the input can't be written as JSON: {e}"), "plan again"))
     }
 
     /// What was settled for an update besides where it goes.
@@ -124,6 +132,13 @@ impl Input {
         terms.estimates = Some(super::terms::merged(estimates, told));
         if let Some(layered) = layered {
             terms.layered = layered;
+        }
+    }
+
+    /// Continues with the pools that earlier runs left paused.
+    pub(crate) fn take_over(&mut self, left_paused: &[PoolName]) {
+        if let Some(terms) = self.terms_mut() {
+            terms.left_paused = left_paused.to_vec();
         }
     }
 

@@ -7,14 +7,14 @@ mod prepare;
 mod terms;
 
 use clap::{Args, Subcommand};
-use windlass_activities::Channel;
-use windlass_activities::release::Minor;
 use windlass_activities::target::Wanted;
+use windlass_activities::{Channel, parse};
 use windlass_engine::Event;
 use windlass_sim::ClusterShape;
 use windlass_sim::shape::{NetworkPlugin, Platform};
 use windlass_workflows::cluster_update::ClusterUpdate;
 use windlass_workflows::eus_update::EusUpdate;
+use windlass_workflows::outline::Outline;
 use windlass_workflows::{
     CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE, OVN_CENTRAL_REPLACE, OVN_TO_SDN, Plan,
     SDN_TO_OVN,
@@ -27,37 +27,37 @@ pub(crate) use input::Input;
 use network::{BegunArgs, BegunKuryrArgs, FromKuryrArgs, ToOvnArgs, ToSdnArgs};
 pub(crate) use prepare::{COPIES, Prepared, catalogue, connect, prepare};
 use terms::TermsArgs;
-pub(crate) use terms::accepted_in;
+pub(crate) use terms::{accepted_in, typed};
 
 /// The workflows.
 #[derive(Subcommand, Clone, Debug)]
 pub(crate) enum Procedure {
-    /// From one EUS release to the next, with one reboot of each worker
+    /// Update from one EUS release to the next; each worker reboots once
     EusUpdate(EusUpdateArgs),
-    /// To another release of the same minor, or to the next minor
+    /// Update within the same minor release, or to the next one
     ClusterUpdate(ClusterUpdateArgs),
-    /// A node leaves Kube-OVN's ovn-central, in both databases
+    /// Remove a node from Kube-OVN's ovn-central, in both databases
     OvnCentralRemove(CentralArgs),
-    /// A node joins Kube-OVN's ovn-central, in both databases
+    /// Add a node to Kube-OVN's ovn-central, in both databases
     OvnCentralAdd(CentralArgs),
-    /// One node of Kube-OVN's ovn-central is exchanged for another
+    /// Replace a node of Kube-OVN's ovn-central with another
     OvnCentralReplace(CentralReplaceArgs),
-    /// From OpenShift SDN to OVN-Kubernetes, with all nodes rebooted at once
+    /// Migrate from OpenShift SDN to OVN-Kubernetes; all nodes reboot at once
     SdnToOvn(ToOvnArgs),
-    /// Back from OVN-Kubernetes to OpenShift SDN
+    /// Migrate back from OVN-Kubernetes to OpenShift SDN (switched off)
     OvnToSdn(ToSdnArgs),
-    /// From Kuryr to OVN-Kubernetes, and Kuryr's objects out of the OpenStack project
+    /// Migrate from Kuryr to OVN-Kubernetes, and remove Kuryr's objects from the OpenStack project
     KuryrToOvn(FromKuryrArgs),
 }
 
-/// The workflows that go on with what somebody began by hand.
+/// The workflows that continue what was started by hand.
 #[derive(Subcommand, Clone, Debug)]
 pub(crate) enum Begun {
-    /// A migration from OpenShift SDN to OVN-Kubernetes
+    /// Continue a migration from OpenShift SDN to OVN-Kubernetes
     SdnToOvn(BegunArgs),
-    /// A migration back from OVN-Kubernetes to OpenShift SDN
+    /// Continue a migration back from OVN-Kubernetes to OpenShift SDN (switched off)
     OvnToSdn(BegunArgs),
-    /// A migration from Kuryr to OVN-Kubernetes
+    /// Continue a migration from Kuryr to OVN-Kubernetes
     KuryrToOvn(BegunKuryrArgs),
 }
 
@@ -75,14 +75,14 @@ impl Begun {
 /// What an EUS-to-EUS update is told.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct EusUpdateArgs {
-    /// The EUS release to arrive at, the next after the present one: 4.18
+    /// Target minor release, the next EUS release after the current one, e.g. 4.18
     #[arg(long, value_name = "MINOR")]
     to: Option<String>,
     /// The update channel [default: eus-MINOR]
     #[arg(long, value_name = "NAME")]
     channel: Option<String>,
-    /// How many days the pools may stay paused; certificates must outlast them
-    #[arg(long, value_name = "DAYS", default_value_t = 60)]
+    /// How many days the pools may stay paused; certificates must stay valid that long
+    #[arg(long, value_name = "DAYS", default_value_t = 60, value_parser = days)]
     pause_days: u32,
     #[command(flatten)]
     terms: TermsArgs,
@@ -91,17 +91,17 @@ pub(crate) struct EusUpdateArgs {
 /// What a cluster update is told.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ClusterUpdateArgs {
-    /// The release to arrive at: a version, or `latest` for the newest that the channel recommends
+    /// Target release: a version, or `latest` for the newest that the channel recommends
     #[arg(long, value_name = "VERSION", conflicts_with = "to_image")]
     to: Option<String>,
-    /// The release by digest, for clusters without an update service: registry/repository@sha256:…
+    /// Target release by digest, for clusters without an update service: registry/repository@sha256:…
     #[arg(long, value_name = "IMAGE")]
     to_image: Option<String>,
-    /// The update channel [default: the cluster's present one]
+    /// The update channel [default: the cluster's current one]
     #[arg(long, value_name = "NAME")]
     channel: Option<String>,
-    /// How many days the pools may stay paused; certificates must outlast them
-    #[arg(long, value_name = "DAYS", default_value_t = 60)]
+    /// How many days the pools may stay paused; certificates must stay valid that long
+    #[arg(long, value_name = "DAYS", default_value_t = 60, value_parser = days)]
     pause_days: u32,
     #[command(flatten)]
     terms: TermsArgs,
@@ -130,8 +130,7 @@ impl Procedure {
         match self {
             Self::EusUpdate(args) => {
                 args.terms.simulated = true;
-                let minor = version.rsplit_once('.').map_or(version, |(minor, _)| minor);
-                if let (None, Ok(here)) = (&args.to, minor.parse::<Minor>()) {
+                if let (None, Ok(here)) = (&args.to, parse::minor(version)) {
                     args.to = Some(here.next_eus().to_string());
                 }
             }
@@ -207,22 +206,43 @@ fn suit_network(shape: &mut ClusterShape, needs_openstack: bool) {
     }
 }
 
+impl Procedure {
+    /// An EUS update goes to the newest release of its channel: another one that was typed in full is not replaced silently.
+    fn refuse_other_release(&self, outline: &Outline) -> Result<(), Failure> {
+        let Self::EusUpdate(args) = self else { return Ok(()) };
+        let typed = args.to.as_deref().and_then(|to| parse::version(to).ok()).map(|version| version.to_string());
+        match (typed, outline.updates.last()) {
+            (Some(typed), Some(last)) if typed != *last && parse::version(last).is_ok() => Err(Failure::usage(
+                format!("eus-update goes to the newest release that the channel offers, {last}, not to {typed}"),
+                format!("--to {last}"),
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
 /// The member that leaves in a rehearsal.
 const LEAVES: &str = "control-plane-2";
 
 /// The node that joins in a rehearsal.
 const JOINS: &str = "worker-0";
 
+/// Reads a number of days: `60`, `60d`, `8 weeks`.
+fn days(text: &str) -> Result<u32, String> {
+    let days = text.trim().parse().ok().or_else(|| u32::try_from(parse::duration(text).ok()?.as_secs() / 86_400).ok());
+    days.filter(|days| *days > 0).ok_or_else(|| format!("{text:?} is not a number of days, as in 60"))
+}
+
 /// What stands for the newest release.
 const LATEST: &str = "latest";
 
 impl EusUpdateArgs {
     fn input(&self) -> Result<EusUpdate, Failure> {
-        let asked = self.to.as_ref().ok_or_else(|| {
-            Failure::usage("eus-update needs the minor release to arrive at", "add --to, for instance: --to 4.18")
-        })?;
-        let target: Minor =
-            asked.parse().map_err(|_| Failure::usage(format!("{asked:?} is no minor release"), "write it as in: --to 4.18"))?;
+        let asked = self
+            .to
+            .as_ref()
+            .ok_or_else(|| Failure::usage("eus-update needs the target minor release", "add --to, for instance: --to 4.18"))?;
+        let target = parse::minor(asked).map_err(|error| Failure::usage(error, "write it as in: --to 4.18"))?;
         let channel = self.channel.clone().map_or_else(|| Channel::new(format!("eus-{target}")), Channel::new);
         Ok(EusUpdate { channel, target, pause_days: self.pause_days, planned: None, terms: self.terms.terms()? })
     }
@@ -232,13 +252,14 @@ impl ClusterUpdateArgs {
     fn input(&self) -> Result<ClusterUpdate, Failure> {
         let wanted = match (&self.to, &self.to_image) {
             (_, Some(image)) => Wanted::Digest(image.clone()),
-            (Some(version), None) if version == LATEST => Wanted::Newest,
-            (Some(version), None) => Wanted::Version(version.parse().map_err(|_| {
-                Failure::usage(format!("{version:?} is no release"), "write it as in: --to 4.16.30, or --to latest")
-            })?),
+            (Some(version), None) if version.eq_ignore_ascii_case(LATEST) => Wanted::Newest,
+            (Some(version), None) => {
+                let next = "write the whole version, or --to latest for the newest in the channel";
+                Wanted::Version(parse::version(version).map_err(|error| Failure::usage(error, next))?)
+            }
             (None, None) => {
                 let next = "add --to, for instance: --to 4.16.30, or --to latest";
-                return Err(Failure::usage("cluster-update needs the release to arrive at", next));
+                return Err(Failure::usage("cluster-update needs the target release", next));
             }
         };
         let channel = self.channel.clone().map(Channel::new);

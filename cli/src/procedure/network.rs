@@ -5,6 +5,7 @@ use std::str::FromStr;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use windlass_activities::network::reboot::RebootWay;
 use windlass_activities::network::settings::{ClusterRange, Features, OvnSettings};
+use windlass_activities::parse;
 use windlass_workflows::kuryr_to_ovn::KuryrMigration;
 use windlass_workflows::network_migration::NetworkMigration;
 
@@ -22,19 +23,19 @@ const DEFAULT_CLOUD: &str = "openstack";
 /// What a migration to OVN-Kubernetes is told.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct ToOvnArgs {
-    /// The largest packet of a pod in bytes, 100 less than the smallest of any node [default: as the plugin finds it]
+    /// MTU of the pods in bytes, 100 less than the smallest MTU of the nodes [default: chosen by the plugin]
     #[arg(long, value_name = "BYTES")]
     mtu: Option<u32>,
-    /// The UDP port of the new tunnels [default: 6081]
+    /// UDP port of the Geneve tunnels [default: 6081]
     #[arg(long, value_name = "PORT")]
     geneve_port: Option<u16>,
-    /// Addresses that the plugin takes for itself [default: 100.64.0.0/16]
+    /// IPv4 addresses for the plugin's own use [default: 100.64.0.0/16]
     #[arg(long, value_name = "CIDR")]
     v4_internal_subnet: Option<String>,
-    /// Addresses that the plugin takes for itself [default: fd98::/48]
+    /// IPv6 addresses for the plugin's own use [default: fd98::/48]
     #[arg(long, value_name = "CIDR")]
     v6_internal_subnet: Option<String>,
-    /// Settings that are not carried over: egress-ip, egress-firewall, multicast
+    /// Settings not to carry over: egress-ip, egress-firewall, multicast
     #[arg(long, value_name = "FEATURE,…", value_delimiter = ',')]
     leave_behind: Vec<String>,
     #[command(flatten)]
@@ -60,19 +61,19 @@ pub(crate) struct FromKuryrArgs {
 /// What both are told.
 #[derive(clap::Args, Clone, Debug)]
 struct CommonArgs {
-    /// Other addresses for the pods, with the length of each node's share: 10.132.0.0/14:23
+    /// New address ranges for the pods, each with the prefix length per node, e.g. 10.132.0.0/14:23
     #[arg(long, value_name = "CIDR:PREFIX,…", value_delimiter = ',')]
     cluster_network: Vec<String>,
-    /// How many seconds the cluster is given to be well before anything is changed; 0 means 1200
+    /// How long to wait for a healthy cluster before anything is changed, in seconds or as in 30m; 0 means 20m
     #[arg(long, value_name = "SECONDS", env = TIMEOUT)]
     health_timeout: Option<String>,
-    /// How the hosts are told to reboot: `daemon` for a command in the machine-config daemon's pods, ssh or ssh:USER, openstack or
+    /// How to reboot the hosts: `daemon` for a command in the machine-config daemon's pods, ssh or ssh:USER, openstack or
     /// openstack:CLOUD for a soft reboot by Nova
     #[arg(long, value_name = "daemon|ssh[:USER]|openstack[:CLOUD]", default_value = "daemon")]
     reboot_by: String,
     #[command(flatten)]
     calendar: CalendarArgs,
-    /// Whether somebody began it by hand.
+    /// Whether it was started by hand.
     #[arg(skip)]
     adopt: bool,
     /// The cloud under the cluster, where another argument names it.
@@ -80,14 +81,14 @@ struct CommonArgs {
     os_cloud: Option<String>,
 }
 
-/// What is told of a migration that somebody began by hand: the settings of the new plugin were told to the cluster then.
+/// The arguments of a migration that was started by hand: the cluster has the settings of the new plugin already.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct BegunArgs {
     #[command(flatten)]
     common: CommonArgs,
 }
 
-/// What is told of a migration from Kuryr that somebody began by hand.
+/// The arguments of a migration from Kuryr that was started by hand.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct BegunKuryrArgs {
     #[command(flatten)]
@@ -105,7 +106,7 @@ impl BegunKuryrArgs {
 /// Which cloud the cluster stands on.
 #[derive(clap::Args, Clone, Debug)]
 struct CloudArg {
-    /// The cloud under the cluster, as clouds.yaml names it
+    /// The OpenStack cloud that the cluster runs on, by its name in clouds.yaml
     #[arg(long, value_name = "NAME", env = CLOUD, default_value = DEFAULT_CLOUD)]
     os_cloud: String,
 }
@@ -146,13 +147,13 @@ impl ToOvnArgs {
         };
         let mut features = Features::default();
         for name in &self.leave_behind {
-            let feature = match name.as_str() {
+            let feature = match name.trim().to_lowercase().as_str() {
                 "egress-ip" => &mut features.egress_ip,
                 "egress-firewall" => &mut features.egress_firewall,
                 "multicast" => &mut features.multicast,
-                other => {
+                _ => {
                     let next = "name one of: egress-ip, egress-firewall, multicast";
-                    return Err(Failure::usage(format!("{other:?} is nothing that a migration carries over"), next));
+                    return Err(Failure::usage(format!("{name:?} is not a feature that a migration carries over"), next));
                 }
             };
             *feature = Some(false);
@@ -169,7 +170,7 @@ impl FromKuryrArgs {
         }
         if !self.to_ovn.leave_behind.is_empty() {
             let next = "leave out --leave-behind";
-            return Err(Failure::usage("from Kuryr nothing is carried over that could be left behind", next));
+            return Err(Failure::usage("--leave-behind does not apply to kuryr-to-ovn, which carries no settings over", next));
         }
         let mut to_ovn = self.to_ovn.clone();
         to_ovn.common.os_cloud = Some(cloud.clone());
@@ -215,7 +216,7 @@ impl CommonArgs {
             ("openstack", Some(cloud)) if !cloud.is_empty() => Ok(RebootWay::OpenStack { cloud: cloud.to_owned() }),
             _ => {
                 let next = "write it as in: --reboot-by daemon, --reboot-by ssh:core, or --reboot-by openstack:CLOUD";
-                Err(Failure::usage(format!("{text:?} is no way to tell a host to reboot"), next))
+                Err(Failure::usage(format!("{text:?} is not a known way to reboot a host"), next))
             }
         }
     }
@@ -227,11 +228,14 @@ impl CommonArgs {
     /// Like the vendor's script, which takes `1200s` and does not take `0s` at its word.
     fn health_seconds(&self) -> Result<Option<u64>, Failure> {
         let Some(text) = self.health_timeout.as_deref().filter(|text| !text.is_empty()) else { return Ok(None) };
-        let bad = |_| {
-            let next = "write it as in: --health-timeout 1800";
-            Failure::usage(format!("{text:?} is no number of seconds, in --health-timeout or {TIMEOUT}"), next)
+        let bad = |error| {
+            let next = "write it as in: --health-timeout 1800, or 30m";
+            Failure::usage(format!("{error}, in --health-timeout or {TIMEOUT}"), next)
         };
-        let seconds: u64 = text.trim_end_matches('s').parse().map_err(bad)?;
+        let seconds = match text.trim().trim_end_matches('s').parse() {
+            Ok(seconds) => seconds,
+            Err(_) => parse::duration(text).map_err(bad)?.as_secs(),
+        };
         Ok(Some(seconds).filter(|seconds| *seconds > 0))
     }
 }
@@ -242,18 +246,19 @@ fn usual_cloud() -> String {
 }
 
 fn read<T: FromStr>(text: Option<&str>, example: &str) -> Result<Option<T>, Failure> {
-    let bad = |text: &str| Failure::usage(format!("{text:?} is no range of addresses"), format!("write it as in: {example}"));
-    text.map(|text| text.parse().map_err(|_| bad(text))).transpose()
+    let bad =
+        |text: &str| Failure::usage(format!("{text:?} is not a valid range of addresses"), format!("write it as in: {example}"));
+    text.map(|text| text.trim().parse().map_err(|_| bad(text))).transpose()
 }
 
 fn range(text: &str) -> Result<ClusterRange, Failure> {
-    let parsed = text.rsplit_once(':').and_then(|(cidr, prefix)| {
+    let parsed = text.trim().rsplit_once(':').and_then(|(cidr, prefix)| {
         let (cidr, host_prefix) = (cidr.parse::<IpNet>().ok()?, prefix.parse().ok()?);
         Some(ClusterRange { cidr, host_prefix })
     });
     parsed.ok_or_else(|| {
         let next = "write it as in: --cluster-network 10.132.0.0/14:23";
-        Failure::usage(format!("{text:?} is no cluster network with the length of a node's share"), next)
+        Failure::usage(format!("{text:?} is not a cluster network with the prefix length of each node"), next)
     })
 }
 

@@ -8,21 +8,25 @@ use windlass_activities::inventory::{Inventory, ReadInventory};
 use windlass_activities::network::check::MigrationReport;
 use windlass_activities::ovn::check::CentralReport;
 use windlass_activities::preflight::{Check, CheckVerdict, PreflightReport};
-use windlass_activities::{Cluster, ConnectError, Connection, Settings};
+use windlass_activities::target::check_address;
+use windlass_activities::{Cluster, ConnectError, Connection, Settings, cluster_name};
 use windlass_engine::foresee::Unforeseeable;
 use windlass_engine::{Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, Json, Registry, RunId};
 use windlass_workflows::Plan;
 use windlass_workflows::foresight::draft;
+use windlass_workflows::outline::{Outline, outline};
 use windlass_workflows::planning::{Findings, plan};
 
 use crate::app::App;
 use crate::failure::{Failure, Kind};
+use crate::left_paused::left_paused;
 use crate::ownership;
 use crate::procedure::{Input, Procedure};
 
 /// A plan, and the input of the run that carries it out.
 pub(crate) struct Prepared {
     pub(crate) plan: Plan,
+    pub(crate) outline: Outline,
     pub(crate) input: Json,
     pub(crate) revision: u32,
 }
@@ -34,6 +38,7 @@ impl Procedure {
         if input.terms().is_some() {
             cluster.check_openshift()?;
         }
+        refuse_bad_upstream(&input)?;
         if let Some(calendar) = input.calendar() {
             // Said at once instead of once for each step that would never begin.
             calendar
@@ -48,7 +53,10 @@ impl Procedure {
         let inventory = look.at(ReadInventory {}).await?;
         let layered = (!self.names_layered()).then(|| inventory.layered.clone());
         input.settle(clock.now(), estimates, layered);
-        plan_for(input, &inventory, cluster, clock).await
+        input.take_over(cluster.left_paused());
+        let prepared = plan_for(input, &inventory, cluster, clock).await?;
+        self.refuse_other_release(&prepared.outline)?;
+        Ok(prepared)
     }
 
     /// Judges whether the cluster is fit for it; changes nothing.
@@ -62,9 +70,11 @@ impl Procedure {
             return Ok(PreflightReport { checks, drains: Vec::new() });
         }
         cluster.check_openshift()?;
+        refuse_bad_upstream(&input)?;
         let look = Survey { cluster, clock };
         let estimates = look.at(ReadEstimates {}).await?;
         input.settle(clock.now(), estimates.clone(), None);
+        input.take_over(cluster.left_paused());
         match &input {
             // Judged before the way is looked up: what keeps the update service away is a finding, too.
             Input::Eus(eus) => look.at(eus.terms.preflight(eus.target, eus.pause_days, clock.now())).await,
@@ -76,9 +86,9 @@ impl Procedure {
             | Input::ToSdn(_)
             | Input::FromKuryr(_) => {
                 let draft = draft(cluster, clock, input.workflow(), &input.json()?, &estimates).await.map_err(no_draft)?;
-                draft
-                    .preflight
-                    .ok_or_else(|| Failure::new(Kind::Failed, "the workflow looks at nothing first", "plan it instead"))
+                draft.preflight.ok_or_else(|| {
+                    Failure::new(Kind::Failed, "this workflow has no preflight checks", "run `windlass plan` instead")
+                })
             }
         }
     }
@@ -101,14 +111,20 @@ async fn plan_for(
 ) -> Result<Prepared, Failure> {
     let asked = input.unpinned();
     let workflow = asked.workflow();
-    let estimates = asked.terms().and_then(|terms| terms.estimates.clone()).unwrap_or_default();
-    let draft = draft(cluster, clock, workflow, &asked.json()?, &estimates).await.map_err(no_draft)?;
+    let estimates = match asked.terms() {
+        Some(terms) => terms.estimates.clone().unwrap_or_default(),
+        // A migration of the network takes as long as the machines need to reboot.
+        None if cluster.check_openshift().is_ok() => Survey { cluster, clock }.at(ReadEstimates {}).await?,
+        None => Estimates::default(),
+    };
+    let draft = draft(cluster, clock, workflow, &asked.json()?, &estimates).await;
+    let draft = draft.map_err(|error| about_upstream(&asked, &error).unwrap_or_else(|| no_draft(error)))?;
     let input = asked.clone().pinned(&draft.foresight).json()?;
     let registry = windlass_workflows::register(Registry::new(), cluster);
-    let cluster = cluster.id().to_string();
-    let plan = plan(&Findings {
+    let id = cluster.id().to_string();
+    let found = Findings {
         workflow,
-        cluster: &cluster,
+        cluster: &id,
         input: &input,
         draft: &draft,
         inventory,
@@ -116,14 +132,34 @@ async fn plan_for(
         calendar: asked.calendar(),
         notes: Vec::new(),
         registry: &registry,
-    });
-    Ok(Prepared { plan, input, revision: registry.revision(workflow).unwrap_or(1) })
+    };
+    let plan = plan(&found);
+    let outline = Outline { cluster_name: cluster_name(cluster).await, ..outline(&found, &plan) };
+    Ok(Prepared { plan, outline, input, revision: registry.revision(workflow).unwrap_or(1) })
+}
+
+/// An address that the cluster would refuse only once the run has started.
+fn refuse_bad_upstream(input: &Input) -> Result<(), Failure> {
+    let url = input.terms().and_then(|terms| terms.upstream.as_deref());
+    url.map_or(Ok(()), check_address)
+        .map_err(|error| Failure::with_advice(Kind::Usage, &error.message, "write it as in: --upstream https://HOST/PATH"))
+}
+
+/// The update service that a person named does not answer: another channel on the cluster would not help.
+fn about_upstream(input: &Input, error: &Unforeseeable<ActivityError>) -> Option<Failure> {
+    let named = input.terms()?.upstream.as_ref()?;
+    let Unforeseeable::Oracle(error) = error else { return None };
+    let unread = ["no-graph", "no-list"].contains(&error.code.as_str());
+    let message = error.message.split("; ").next().unwrap_or_default();
+    unread.then(|| {
+        Failure::usage(message, format!("check --upstream {named}, or leave it out to use the cluster's own update service"))
+    })
 }
 
 /// What the look at ovn-central says, as checks.
 fn central_checks(report: &CentralReport) -> Vec<Check> {
     let members = report.central.node_ips.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    let passed = format!("both databases are whole, with the members {members}");
+    let passed = format!("both databases are healthy, with the members {members}");
     checks("ovn-central", "ovn-central and both of its databases", (&report.blockers, &report.warnings), passed)
 }
 
@@ -154,7 +190,7 @@ fn no_draft(error: Unforeseeable<ActivityError>) -> Failure {
     match error {
         Unforeseeable::Oracle(error) => survey_failure(&error),
         other @ (Unforeseeable::Broken(_) | Unforeseeable::Signal(_) | Unforeseeable::Endless(_)) => {
-            Failure::new(Kind::Failed, format!("there can be no plan: {other}"), "this is a bug in windlass: please report it")
+            Failure::new(Kind::Failed, format!("can't make a plan: {other}"), "this is a bug in windlass, please report it")
         }
     }
 }
@@ -165,17 +201,36 @@ fn in_one(blockers: &[String]) -> String {
     blockers.join(between)
 }
 
+/// What to do about a plan with blockers.
+const RESOLVE: &str = "resolve the blockers, then plan again";
+
+/// The same where another worker left the cluster in the middle of something.
+const LEFT_BEHIND: &str = "another windlass may have left its run unfinished: `windlass resume` on its machine, or `windlass adopt` here; \
+                           else resolve the blockers, then plan again";
+
 impl Prepared {
-    /// Stops when something on the cluster blocks the run.
+    /// Stops when something on the cluster blocks the run, and names it.
     pub(crate) fn refuse_blocked(&self) -> Result<(), Failure> {
         match self.plan.blockers.as_slice() {
             [] => Ok(()),
-            blockers => Err(Failure::new(
-                Kind::Failed,
-                format!("{} can't begin on this cluster: {}", self.plan.workflow, in_one(blockers)),
-                "mend what blocks, then plan again",
-            )),
+            blockers => {
+                let message = format!("{} can't start on this cluster: {}", self.plan.workflow, in_one(blockers));
+                Err(Failure::new(Kind::Failed, message, RESOLVE))
+            }
         }
+    }
+
+    /// The same after the plan was printed, which names what blocks.
+    pub(crate) fn refuse_blocked_as_printed(&self) -> Result<(), Failure> {
+        let workflow = &self.plan.workflow;
+        let message = match self.plan.blockers.len() {
+            0 => return Ok(()),
+            1 => format!("{workflow} can't start on this cluster: 1 blocker, printed above"),
+            blockers => format!("{workflow} can't start on this cluster: {blockers} blockers, printed above"),
+        };
+        let is_left = self.plan.warnings.iter().any(|warning| warning.starts_with("lock: "));
+        let next = if is_left { LEFT_BEHIND } else { RESOLVE };
+        Err(Failure::new(Kind::Failed, message, next))
     }
 
     /// The gates that are approved in advance.
@@ -210,6 +265,7 @@ pub(crate) async fn connect(app: &App, settings: Settings) -> Result<Arc<Cluster
     }
     if let Ok(dir) = app.journal() {
         cluster.keep_files_in(dir.join(COPIES));
+        cluster.remember_left_paused(left_paused(&dir, cluster.id()));
     }
     Ok(Arc::new(cluster))
 }
@@ -231,7 +287,7 @@ impl From<ConnectError> for Failure {
             | ConnectError::Forbidden { .. }
             | ConnectError::Server { .. } => Kind::Failed,
         };
-        Self::with_advice(kind, &error.to_string(), "mend the cause, then retry")
+        Self::with_advice(kind, &error.to_string(), "fix this, then retry")
     }
 }
 
@@ -274,7 +330,7 @@ fn survey_failure(error: &ActivityError) -> Failure {
     };
     let otherwise = match error.code.as_str() {
         "forbidden" => "`windlass rbac WORKFLOW` prints the permissions to ask for",
-        _ => "mend the cause, then retry; nothing was changed",
+        _ => "fix this, then retry; nothing was changed",
     };
     Failure::with_advice(kind, &error.message, otherwise)
 }

@@ -13,8 +13,8 @@ use windlass_engine::Json;
 use windlass_workflows::Terms;
 
 use crate::calendar_args::CalendarArgs;
-use crate::failure::Failure;
-use crate::{tell, words};
+use crate::failure::{Failure, Kind};
+use crate::{tell, text_file, words};
 
 /// The heading of these options.
 const TERMS: &str = "When and how";
@@ -24,43 +24,43 @@ const TERMS: &str = "When and how";
 pub(crate) struct TermsArgs {
     #[command(flatten, next_help_heading = TERMS)]
     calendar: CalendarArgs,
-    /// How long a control-plane update takes at most, instead of what the cluster's history says: 4h
+    /// Longest expected control-plane update, instead of the estimate from history, e.g. 4h
     #[arg(long, value_name = "DURATION", help_heading = TERMS)]
     expect_hop: Option<String>,
-    /// How long a node takes at most to drain, reboot and return: 12m
+    /// Longest expected time for a node to drain, reboot and return, e.g. 12m
     #[arg(long, value_name = "DURATION", help_heading = TERMS)]
     expect_node: Option<String>,
-    /// Nodes that go first, watched: canary=10%,second=30%, or a YAML file
+    /// Nodes to update first and watch: 10%, canary=10%,second=30%, canary=worker-3, or a YAML file
     #[arg(long, value_name = "WAVES|FILE", help_heading = TERMS)]
     canary: Option<String>,
-    /// What else must be well before each disruptive step: a YAML file of alerts, addresses, commands
+    /// Health probes that must pass before each disruptive step: a YAML file of alerts, URLs and commands
     #[arg(long, value_name = "FILE", help_heading = TERMS)]
     probes: Option<PathBuf>,
     /// Accept a risk of a conditional update, by its name; may be repeated
     #[arg(long, value_name = "RISK", help_heading = TERMS)]
     accept_risk: Vec<String>,
-    /// Begin although this check of the preflight blocks, by its id or number: budgets, P09; needs --reason; may be repeated
+    /// Start although this preflight check fails, by id or number, e.g. budgets or P09; needs --reason; may be repeated
     #[arg(long, value_name = "CHECK", help_heading = TERMS)]
     accept_check: Vec<String>,
     /// Why, for the record
     #[arg(long, value_name = "TEXT", help_heading = TERMS)]
     reason: Option<String>,
-    /// Ask this update service instead of the one that the cluster names
+    /// Use this update service instead of the cluster's own
     #[arg(long, value_name = "URL", help_heading = TERMS)]
     upstream: Option<String>,
     /// Read the update graph from this file instead of asking the update service; may be repeated, for several channels
     #[arg(long, value_name = "FILE", help_heading = TERMS)]
     graph: Vec<PathBuf>,
-    /// Where the manifests of manually managed cloud credentials lie
+    /// Directory with the manifests of manually managed cloud credentials
     #[arg(long, value_name = "DIR", help_heading = TERMS)]
     credentials_manifests: Option<PathBuf>,
     /// Let `oc` and `ccoctl` prepare cloud credentials, if they are installed
     #[arg(long, help_heading = TERMS)]
     credentials_commands: bool,
-    /// What follows `ccoctl` but the directories: "aws create-iam-roles --name=prod"
+    /// Arguments for `ccoctl`, without the directory options: "aws create-iam-roles --name=prod"
     #[arg(long, value_name = "ARGUMENTS", requires = "credentials_commands", help_heading = TERMS)]
     ccoctl: Option<String>,
-    /// Stop after each hop so that this product can be updated; may be repeated; `none` for no stop [default: what is installed]
+    /// Stop after each hop so that this product can be updated; may be repeated; `none` for no stop [default: all installed ones]
     #[arg(long, value_name = "PRODUCT", help_heading = TERMS)]
     pause_for: Vec<String>,
     /// Whether the cluster is simulated: nothing outside of it is asked then.
@@ -77,11 +77,13 @@ impl TermsArgs {
     /// The terms as far as the command line tells them.
     pub(crate) fn terms(&self) -> Result<Terms, Failure> {
         let probes = self.asked(self.probes.as_deref().map(read_probes).transpose()?.unwrap_or_default());
-        let layered = self.pause_for.iter().filter(|product| *product != "none").cloned().collect();
+        refuse_missing_programs(&probes)?;
+        let layered = listed(&self.pause_for).into_iter().filter(|product| product != "none").collect();
         let manifests_dir = self.credentials_manifests.as_ref().map(|dir| dir.display().to_string());
         let ccoctl_arguments = self.ccoctl.iter().flat_map(|text| text.split_whitespace()).map(str::to_owned).collect();
         let canary = self.canary.as_deref().map(read_canary).transpose()?;
         let canary = canary.map(|spec| CanarySpec { probes: self.asked(spec.probes.clone()), ..spec });
+        canary.as_ref().map_or(Ok(()), |spec| refuse_missing_programs(&spec.probes))?;
         Ok(Terms {
             windows: self.calendar.calendar()?,
             longest_window_seconds: None,
@@ -90,24 +92,25 @@ impl TermsArgs {
             credentials: Some(CredentialsSpec { manifests_dir, use_commands: self.credentials_commands, ccoctl_arguments }),
             probes,
             layered,
-            accepted_risks: self.accept_risk.clone(),
-            upstream: self.upstream.clone(),
+            accepted_risks: listed(&self.accept_risk),
+            upstream: self.upstream.as_deref().map(service).transpose()?,
             graphs: self.graph.iter().map(|path| whole(path)).collect(),
             deadlines: true,
             accepted_checks: self.accepted_checks()?,
+            left_paused: Vec::new(),
         })
     }
 
     /// Each in the name of who is at the keyboard.
     fn accepted_checks(&self) -> Result<Vec<AcceptedCheck>, Failure> {
         let mut accepted: Vec<AcceptedCheck> = Vec::new();
-        for name in &self.accept_check {
+        for name in &listed(&self.accept_check) {
             let checks = acceptable(name).map_err(|e| Failure::usage(e.to_string(), "`windlass preflight` shows the ids"))?;
             let Some(reason) = self.reason.as_ref().filter(|reason| !reason.trim().is_empty()) else {
                 let command = typed(std::env::args());
                 return Err(Failure::usage(
                     format!("accepting the check {name} needs a reason, for the record"),
-                    format!("{command} --reason 'why it does no harm here'"),
+                    format!("{command} --reason 'why it is safe here'"),
                 ));
             };
             accepted.extend(checks.into_iter().map(|check| AcceptedCheck { check, reason: reason.clone(), by: tell::who() }));
@@ -152,7 +155,7 @@ pub(crate) fn accepted_in(input: &Json) -> Vec<AcceptedCheck> {
 }
 
 /// The command line as it was typed, quoted for a shell.
-fn typed(mut words: impl Iterator<Item = String>) -> String {
+pub(crate) fn typed(mut words: impl Iterator<Item = String>) -> String {
     let program = words.next().unwrap_or_default();
     let program =
         Path::new(&program).file_name().map_or_else(|| "windlass".to_owned(), |name| name.to_string_lossy().into_owned());
@@ -177,35 +180,122 @@ pub(super) fn merged(mut found: Estimates, told: Option<Estimates>) -> Estimates
     if told.hop.p90_seconds > 0 {
         found.hop = told.hop;
         found.source.retain(|source| !source.starts_with("control plane"));
-        found.source.push("control plane: as told on the command line".to_owned());
+        found.source.push("control plane: as given with --expect-hop".to_owned());
     }
     if told.node.p90_seconds > 0 {
         found.node = told.node;
         found.source.retain(|source| !source.starts_with("node"));
-        found.source.push("node: as told on the command line".to_owned());
+        found.source.push("node: as given with --expect-node".to_owned());
     }
     found
 }
 
+/// An option that may be repeated, or given a list: `a, b`.
+fn listed(texts: &[String]) -> Vec<String> {
+    let parts = texts.iter().flat_map(|text| text.split(','));
+    parts.map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect()
+}
+
+fn service(text: &str) -> Result<String, Failure> {
+    let text = text.trim();
+    let host = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"));
+    if host.is_some_and(|host| host.starts_with(char::is_alphanumeric) || host.starts_with('[')) {
+        return Ok(text.to_owned());
+    }
+    let next = "write it as in: --upstream https://updates.example.com/api/upgrades_info/v1/graph";
+    Err(Failure::usage(format!("{text:?} is not the address of an update service"), next))
+}
+
+/// Waves, or a file of them.
 fn read_canary(text: &str) -> Result<CanarySpec, Failure> {
     let path = Path::new(text);
-    if text.contains('=') && !path.exists() {
-        return CanarySpec::from_flag(text)
-            .map_err(|e| Failure::usage(e.to_string(), "write it as in: --canary canary=10%,second=30%"));
+    if path.exists() {
+        let yaml = text_file::read(path, "the canary waves")?;
+        return CanarySpec::parse(&yaml).map_err(|error| text_file::wrong(path, &error.to_string()));
     }
-    let yaml = std::fs::read_to_string(path).map_err(|e| Failure::io("reading the canary waves in", path, &e))?;
-    CanarySpec::parse(&yaml).map_err(|e| Failure::usage(format!("{}: {e}", path.display()), "correct the file, then plan again"))
+    if !text.contains(['=', '%']) {
+        let next = if text.chars().all(|c| c.is_ascii_digit()) {
+            format!("write --canary {text}% for a share of the pool")
+        } else {
+            format!("name a file, or write waves as in: --canary canary=10%, or --canary canary={text} for a node")
+        };
+        return Err(Failure::usage(format!("there is no file {text}"), next));
+    }
+    let otherwise = "write it as in: --canary canary=10%,second=30%";
+    CanarySpec::from_flag(text).map_err(|error| Failure::with_advice(Kind::Usage, &error.to_string(), otherwise))
 }
 
 fn read_probes(path: &Path) -> Result<HealthProbes, Failure> {
-    let yaml = std::fs::read_to_string(path).map_err(|e| Failure::io("reading the probes in", path, &e))?;
-    HealthProbes::parse(&yaml)
-        .map_err(|e| Failure::usage(format!("{}: {e}", path.display()), "correct the file, then plan again"))
+    let yaml = text_file::read(path, "the probes")?;
+    HealthProbes::parse(&yaml).map_err(|error| text_file::wrong(path, &error))
+}
+
+/// The commands run here, and a probe that can't be started would stop the run in the middle of a night.
+pub(super) fn refuse_missing_programs(probes: &HealthProbes) -> Result<(), Failure> {
+    probes.check_programs().map_err(|error| Failure::with_advice(Kind::Usage, &error, "correct the probes, then plan again"))
 }
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser as _;
+
     use super::*;
+
+    #[derive(clap::Parser)]
+    struct Line {
+        #[command(flatten)]
+        terms: TermsArgs,
+    }
+
+    fn terms(words: &[&str]) -> Result<Terms, (String, String)> {
+        let line = std::iter::once("windlass").chain(words.iter().copied());
+        Line::try_parse_from(line).unwrap().terms.terms().map_err(|failure| (failure.message, failure.next))
+    }
+
+    #[test]
+    fn lists_and_durations_are_read_as_people_write_them() {
+        let settled =
+            terms(&["--accept-risk", "A, B", "--accept-risk", "C", "--expect-hop", "4 Hours", "--canary", "10%"]).unwrap();
+        assert_eq!(settled.accepted_risks, ["A", "B", "C"]);
+        assert_eq!(settled.estimates.unwrap().hop.p90_seconds, 4 * 3600);
+        assert_eq!(settled.canary, CanarySpec::from_flag("canary=10%").ok());
+    }
+
+    #[test]
+    fn a_mistake_is_named_with_what_to_type() {
+        let check = |words: &[&str], message: &str, next: &str| {
+            assert_eq!(terms(words).err(), Some((message.to_owned(), next.to_owned())), "{words:?}");
+        };
+        let hour = "write it as in: --expect-hop 4h";
+        check(&["--expect-hop", "4"], "\"4\" has no unit: write 4m for minutes, or 4h for hours", hour);
+        let named = "name a file, or write waves as in: --canary canary=10%, or --canary canary=worker-3 for a node";
+        check(&["--canary", "worker-3"], "there is no file worker-3", named);
+        check(&["--canary", "10"], "there is no file 10", "write --canary 10% for a share of the pool");
+        let percent = "write canary=10% for a share of the pool";
+        check(&["--canary", "canary=10"], "\"canary=10\" is not a canary wave: 10 is not the name of a node", percent);
+        let service = "write it as in: --upstream https://updates.example.com/api/upgrades_info/v1/graph";
+        check(&["--upstream", "foo"], "\"foo\" is not the address of an update service", service);
+    }
+
+    /// Catches: a program is found to be missing in the night, after the pools were paused.
+    #[test]
+    fn probes_that_could_never_pass_are_refused_before_a_plan() {
+        let home = tempfile::tempdir().unwrap();
+        let file = |name: &str, text: &str| {
+            let path = home.path().join(name);
+            std::fs::write(&path, text).unwrap();
+            path.display().to_string()
+        };
+        let missing = file("missing.yaml", "commands:\n- {program: /nonexistent/check}\n");
+        let canary =
+            file("canary.yaml", "waves: [{name: a, select: {percent: 10}}]\nprobes: {commands: {program: /nonexistent/check}}");
+        let said = "probe \"/nonexistent/check\": this machine has no such program".to_owned();
+        let next = "install it, or correct its path".to_owned();
+        assert_eq!(terms(&["--probes", &missing]).err(), Some((said.clone(), next.clone())));
+        assert_eq!(terms(&["--canary", &canary]).err(), Some((said, next)));
+        let empty = file("empty.yaml", "# commands:\n");
+        assert!(terms(&["--probes", &empty]).unwrap_err().0.ends_with("there are no probes in it"));
+    }
 
     #[test]
     fn a_command_is_shown_as_it_can_be_typed_again() {

@@ -1,4 +1,4 @@
-//! The windows ahead, in the time of their own zone with UTC beside.
+//! A calendar as it was understood: the windows ahead, in the time of their own zone with UTC beside, and every blackout.
 
 use chrono::TimeDelta;
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ use crate::words::{self, Lines as _};
 enum Row<'a> {
     /// Work is allowed.
     Open(Window),
-    /// A blackout takes away so many windows, or parts of windows.
+    /// A blackout, which takes away so many of the windows that are shown, or parts of them.
     Closed(&'a Blackout, usize),
 }
 
@@ -25,10 +25,10 @@ pub(crate) struct Planned {
     pub(crate) placement: Placement,
 }
 
-/// The next windows with the steps that fall into them, what blackouts take away between them, and a word if there are none.
-/// There are as many as asked for, and more if a step falls into a later one.
+/// The calendar in a line, the next windows with the steps that fall into them, every blackout that is not over, and a word if
+/// no window is ahead. There are as many windows as asked for, and more if a step falls into a later one.
 pub(crate) fn text(calendar: &Calendar, now: Timestamp, windows: usize, steps: &[Planned]) -> String {
-    let mut text = format!("maintenance windows in the time of {}\n", calendar.zone);
+    let mut text = format!("maintenance windows, in {} time: {}\n", calendar.zone, calendar.summary());
     let rows = rows(calendar, now, windows, steps);
     let lines: Vec<[String; 4]> = rows.iter().map(|row| columns(calendar, now, row)).collect();
     let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
@@ -43,6 +43,9 @@ pub(crate) fn text(calendar: &Calendar, now: Timestamp, windows: usize, steps: &
     }
     if let Err(error) = calendar.first_from(now) {
         text.line(format!("  {error}"));
+    }
+    if let Some(caution) = calendar.caution() {
+        text.line(format!("  warning: {caution}"));
     }
     text
 }
@@ -104,6 +107,19 @@ fn rows<'a>(calendar: &'a Calendar, now: Timestamp, windows: usize, steps: &[Pla
             }
         }
     }
+    // All of them, so that a person sees the days that were understood.
+    let today = calendar.local(now).date_naive();
+    let is_shown =
+        |rows: &[Row], blackout: &Blackout| rows.iter().any(|row| matches!(row, Row::Closed(shown, _) if *shown == blackout));
+    for blackout in calendar.blackouts.iter().filter(|blackout| blackout.last >= today) {
+        if !is_shown(&rows, blackout) {
+            rows.push(Row::Closed(blackout, 0));
+        }
+    }
+    rows.sort_by_key(|row| match row {
+        Row::Open(window) => calendar.local(window.begins).naive_local(),
+        Row::Closed(blackout, _) => blackout.first.into(),
+    });
     rows
 }
 
@@ -128,9 +144,10 @@ fn columns(calendar: &Calendar, now: Timestamp, row: &Row) -> [String; 4] {
             } else {
                 format!("{} to {}", blackout.first.format("%a %Y-%m-%d"), blackout.last.format("%a %Y-%m-%d"))
             };
+            let length = format!("{} d", (blackout.last - blackout.first).num_days() + 1);
             let reason = if blackout.reason.is_empty() { String::new() } else { format!(": {}", blackout.reason) };
-            let remark = format!("no work{reason}; {} cut", words::count(*windows, "window"));
-            [days, String::new(), String::new(), remark]
+            let cut = if *windows == 0 { String::new() } else { format!("; {} cut", words::count(*windows, "window")) };
+            [days, length, String::new(), format!("no work{reason}{cut}")]
         }
     }
 }
@@ -151,7 +168,7 @@ mod tests {
 
     fn calendar(windows: &[&str], blackouts: &[&str]) -> Calendar {
         let texts = |flags: &[&str]| flags.iter().map(|&flag| flag.to_owned()).collect::<Vec<_>>();
-        Calendar::from_flags(&texts(windows), &texts(blackouts)).unwrap().unwrap()
+        Calendar::from_flags(&texts(windows), &texts(blackouts), "UTC").unwrap().unwrap()
     }
 
     #[test]
@@ -172,6 +189,14 @@ mod tests {
             Planned { step: format!("unpause {pool}"), placement }
         };
         [("infra", 3), ("canary", 4), ("worker", 5)].map(place).into()
+    }
+
+    /// Catches: a freeze that was read as its first day is shown nowhere.
+    #[test]
+    fn every_blackout_ahead_is_shown() {
+        let blackouts = ["2026-12-24 - 2027-01-02 year end", "2026-12-09 audit", "2026-11-27 over", "2027-03-01"];
+        let calendar = calendar(&["Sat 22:00-06:00 EST"], &blackouts);
+        insta::assert_snapshot!(text(&calendar, at("2026-12-06T12:00:00Z"), 1, &[]));
     }
 
     #[test]

@@ -1,14 +1,14 @@
 //! Whether this build replays a run, and what it would say if not.
 
 use serde::Serialize;
-use windlass_engine::{Event, OpenCommand, OpenRun, Record, Registry, Scrutiny, replay_with};
+use windlass_engine::{Event, OpenCommand, OpenRun, Record, Registry, RunId, Scrutiny, replay_with};
 
 use crate::render::columns::columns;
 
 /// What this build would do with a run; a public contract.
 #[derive(Serialize)]
 pub(crate) struct Verdict {
-    pub(crate) run: String,
+    pub(crate) run: RunId,
     workflow: String,
     /// The workflow's revision when the run was created.
     revision: u32,
@@ -42,14 +42,14 @@ impl Verdict {
             Err(mismatch) => Some(mismatch.message),
             Ok(_) if lacks.is_empty() => None,
             Ok(_) => Some(format!(
-                "run {run}: this build has no {}, which the run is at\n  next:     `windlass resume {run}` with build {build}, or \
+                "run {run:#}: this build has no {}, which the run needs next\n  next:     `windlass resume {run:#}` with build {build}, or \
                  a newer one that has it",
                 lacks.join(", "),
                 run = state.run
             )),
         };
         Some(Self {
-            run: state.run.to_string(),
+            run: state.run,
             revision: state.revision,
             revision_here: registry.revision(&state.workflow),
             workflow: state.workflow,
@@ -86,7 +86,7 @@ fn lacks(state: &OpenRun, registry: &Registry) -> Vec<String> {
 
 /// One line a run, and below it what it would be parked with.
 pub(crate) fn table(verdicts: &[Verdict], width: Option<usize>) -> String {
-    let header = ["RUN", "WORKFLOW", "REVISION", "HERE", "BUILD", "EVENTS", "VERDICT"].map(str::to_owned);
+    let header = ["RUN", "WORKFLOW", "REVISION", "HERE", "BUILD", "EVENTS", "RESULT"].map(str::to_owned);
     let rows: Vec<[String; 7]> = std::iter::once(header).chain(verdicts.iter().map(cells)).collect();
     let messages = verdicts.iter().filter_map(|verdict| verdict.message.as_ref()).map(|message| format!("\n{message}\n"));
     columns(&rows, width) + &messages.collect::<String>()
@@ -94,11 +94,11 @@ pub(crate) fn table(verdicts: &[Verdict], width: Option<usize>) -> String {
 
 fn cells(verdict: &Verdict) -> [String; 7] {
     let judgement = match verdict.verdict {
-        Judgement::Replays => "replays",
+        Judgement::Replays => "can continue",
         Judgement::WouldPark => "would park",
     };
     [
-        verdict.run.clone(),
+        format!("{:#}", verdict.run),
         verdict.workflow.clone(),
         verdict.revision.to_string(),
         verdict.revision_here.map_or_else(|| "-".to_owned(), |revision| revision.to_string()),

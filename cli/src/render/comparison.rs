@@ -43,12 +43,13 @@ enum Verdict {
 const MOMENT_SECONDS: u64 = 10;
 
 /// The table must fit beside four columns of figures.
-const STEP_WIDTH: usize = 64;
+const STEP_WIDTH: usize = 44;
 
 impl Comparison {
     /// Puts each planned step beside the step of the run that it foresaw; both are in order.
     pub(crate) fn of(plan: &Plan, view: &RunView) -> Self {
-        let is_act = |step: &&StepView| matches!(step.kind, StepKind::Activity { .. });
+        // A plan names the waits for windows, which are timers.
+        let is_act = |step: &&StepView| matches!(step.kind, StepKind::Activity { .. } | StepKind::Timer { .. });
         let begun: Vec<(&str, u64)> = view
             .steps
             .iter()
@@ -80,7 +81,7 @@ impl Comparison {
             text.line(format!("  {name:<width$}  {p50:>12}  {p90:>12}  {actual:>12}  {verdict}"));
         }
         if !moments.is_empty() {
-            text.line(format!("  and {} of a moment, as planned", words::count(moments.len(), "step")));
+            text.line(format!("  and {}, as planned", words::count(moments.len(), "short step")));
         }
         text
     }

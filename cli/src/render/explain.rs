@@ -1,14 +1,18 @@
-//! Why a run does not move, with the evidence and the ways on.
+//! Why a run does not move: the cause first, then the evidence and the ways on.
 
-use windlass_engine::RunEnd;
-use windlass_engine::view::{GateView, RunStatus, StepKind, StepState, StepView};
+use windlass_engine::view::{GateView, RunStatus, StepKind, StepState};
+use windlass_engine::{RunEnd, Timestamp};
 
+use crate::render::cause::rough;
+use crate::render::logbook::park_reason;
+use crate::render::result::way_on;
 use crate::render::schedule::Schedule;
-use crate::render::status::{Standing, decided, is_shown};
-use crate::render::{options, parked};
+use crate::render::status::{Standing, decided};
+use crate::render::wrap::wrap;
+use crate::render::{change, options, parked};
 use crate::words::{self, Lines as _};
 
-/// The answer: what holds the run, what is known of it, and what can be typed.
+/// The answer: what holds the run up, what is known of it, and what can be done.
 pub(crate) struct Answer {
     pub(crate) headline: String,
     pub(crate) evidence: Vec<String>,
@@ -16,84 +20,88 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    /// The answer as text.
-    pub(crate) fn text(&self) -> String {
-        let mut text = format!("{}\n", self.headline);
-        for line in &self.evidence {
-            text.line(format!("  {line}"));
-        }
+    /// The answer as text; no line is wider than a terminal.
+    pub(crate) fn text(&self, width: Option<usize>) -> String {
+        let width = width.unwrap_or(usize::MAX);
+        let inner = width.saturating_sub(2);
+        let mut lines = wrap(&self.headline, width, 2);
+        lines.extend(self.evidence.iter().flat_map(|line| wrap(&format!("  {line}"), width, 2)));
         if !self.options.is_empty() {
-            text.push_str("you can\n");
+            lines.push("you can".to_owned());
         }
-        for line in &self.options {
-            text.line(format!("  {line}"));
-        }
+        lines.extend(self.options.iter().flat_map(|line| options::lay_out(line, inner)).map(|line| format!("  {line}")));
+        let mut text = String::new();
+        lines.into_iter().for_each(|line| text.line(line));
         text
     }
 }
 
-/// Explains a run. Whatever needs a person comes first, then what needs a worker, then what needs time.
-pub(crate) fn explain(standing: &Standing<'_>) -> Answer {
+/// Explains a run. What needs a person comes first, then what needs a worker, then what needs time.
+pub(crate) fn explain(standing: &Standing<'_>, width: Option<usize>) -> Answer {
     let view = standing.view;
-    let run = view.state.run;
     if let Some(end) = &view.state.ended {
         return ended(standing, end);
     }
     if view.state.stands_still() {
-        let (how, at) = match (&view.state.paused, &view.state.parked) {
-            (Some(pause), None) => ("paused", Some(pause.since)),
-            (Some(_), Some(_)) => ("parked, and paused", view.parked_at),
-            (None, _) => ("parked", view.parked_at),
-        };
-        let headline = format!("Run {run} is {how}{}.", since(standing, at));
-        return Answer { headline, evidence: parked::explain(&view.state), options: options::of_run(standing) };
+        return stands_still(standing);
     }
-    let gates: Vec<&StepView> = view.current().filter(|step| matches!(step.kind, StepKind::Gate { .. })).collect();
-    if view.status() == RunStatus::Waiting && !gates.is_empty() {
+    if view.status() == RunStatus::Waiting && view.open_gates().next().is_some() {
         return at_gates(standing);
     }
-    // The reasons are what somebody looks for; the steps that they belong to are known from the headline.
-    let steps = || view.current().filter(|step| is_shown(step));
-    let reasons = steps().flat_map(|step| standing.reasons(step));
-    let steps = steps().flat_map(|step| standing.step_itself(step));
-    let evidence: Vec<String> = reasons.chain(steps).chain(decisions(standing)).collect();
-    let options = options::of_run(standing);
-    if standing.worker.is_none() {
-        let last = words::moment(view.state.last_at);
-        return Answer {
-            headline: format!("Run {run} does not move because no worker drives it; its last event was at {last}."),
-            evidence,
-            options,
-        };
+    let mut evidence = Vec::new();
+    if let Some(since) = standing.situation().cause().and_then(|cause| cause.since).filter(|_| standing.worker.is_some()) {
+        evidence.push(format!("since {}", words::moment(since)));
     }
-    Answer { headline: headline(standing), evidence, options }
+    evidence.extend(standing.evidence(width.unwrap_or(usize::MAX)));
+    evidence.extend(decisions(standing));
+    Answer { headline: headline(standing), evidence, options: options::of_run(standing) }
 }
 
 fn headline(standing: &Standing<'_>) -> String {
-    let view = standing.view;
-    let run = view.state.run;
-    if let Some(awaited) = Schedule::of(view).awaited() {
-        return format!("Run {run} waits for a maintenance window {awaited}.");
+    let (view, situation) = (standing.view, standing.situation());
+    if standing.worker.is_none() {
+        let (run, last) = (view.state.run, words::moment(view.state.last_at));
+        return format!("Interrupted: no windlass process drives run {run:#}; its last event was at {last}.");
     }
-    let retrying = view.current().find(|step| matches!(step.state, StepState::RetryDue { .. }));
-    let timer = view.current().find_map(|step| match step.kind {
-        StepKind::Timer { due_at } => Some(due_at),
-        StepKind::Activity { .. } | StepKind::Signal { .. } | StepKind::Gate { .. } => None,
+    if let Some(awaited) = Schedule::of(view).awaited() {
+        return format!("Waiting for a maintenance window {awaited}.");
+    }
+    if let Some(headline) = situation.headline() {
+        return headline;
+    }
+    let steps = situation.steps();
+    let retry = steps.iter().find_map(|step| match (step.state, &step.error) {
+        (StepState::RetryDue { due_at }, Some(error)) => Some((step, due_at, error)),
+        (_, _) => None,
     });
-    match (retrying, view.status(), timer) {
-        (Some(step), _, _) => format!("Run {run} keeps a distance before it tries again: {}.", step.summary),
-        (None, RunStatus::Waiting, Some(due)) => format!("Run {run} sleeps until {}.", words::moment(due)),
-        (None, RunStatus::Waiting, None) => format!("Run {run} waits to be told something from outside."),
-        // Timers beside the work, such as the next look at the deadlines, hold nothing up.
-        (None, _, _) => match view.current().find(|step| works(step)).or_else(|| view.current().next()) {
-            Some(step) => format!("Run {run} is at work: {}.", step.summary),
-            None => format!("Run {run} is between two steps."),
-        },
+    if let Some((step, due, error)) = retry {
+        let next = rough(due.since(standing.now));
+        return format!("Attempt {} failed, the next one is in {next}: {}: {}", step.attempts, step.summary, error.message);
+    }
+    let worked_on = steps.iter().find(|step| matches!(step.kind, StepKind::Activity { .. }));
+    match (worked_on, steps.first()) {
+        (Some(step), _) if situation.overdue(step).is_some() => {
+            format!("In progress, later than planned; no problem is reported now: {} ({}).", step.summary, situation.pace(step))
+        }
+        (Some(step), _) => format!("In progress, nothing is wrong: {} ({}).", step.summary, situation.pace(step)),
+        (None, Some(step)) => format!("Nothing to do now: {} ({}).", step.summary, situation.pace(step)),
+        (None, None) => "In progress, between two steps.".to_owned(),
     }
 }
 
-fn works(step: &StepView) -> bool {
-    matches!(step.kind, StepKind::Activity { .. })
+fn stands_still(standing: &Standing<'_>) -> Answer {
+    let state = &standing.view.state;
+    let headline = match (&state.parked, &state.paused) {
+        (Some(why), _) => {
+            let why = park_reason(why);
+            format!("Parked{}: {}", lasted(standing, standing.view.parked_at), why.lines().next().unwrap_or_default())
+        }
+        (None, pause) => {
+            let (since, reason) = pause.as_ref().map_or((None, ""), |pause| (Some(pause.since), pause.reason.as_str()));
+            format!("Paused{}: {reason}", lasted(standing, since))
+        }
+    };
+    Answer { headline, evidence: parked::explain(state), options: options::of_run(standing) }
 }
 
 fn at_gates(standing: &Standing<'_>) -> Answer {
@@ -104,16 +112,16 @@ fn at_gates(standing: &Standing<'_>) -> Answer {
         evidence.extend(gate.text.lines().map(str::to_owned));
         evidence.push(format!("gate {} opened at {}", gate.name, gate.opened_at.map(words::moment).unwrap_or_default()));
         evidence.push(format!("digest of that text: {}", gate.digest()));
-        options.push(format!("windlass approve {run} {} --digest {} --reason '…'", gate.name, gate.digest()));
-        options.push(format!("windlass reject {run} {} --reason '…'", gate.name));
+        options.push(format!("windlass approve {run:#} {} --digest {} --reason '…'", gate.name, gate.digest()));
+        options.push(format!("windlass reject {run:#} {} --reason '…'    ends the run", gate.name));
     }
     evidence.extend(decisions(standing));
-    let deadlines = standing.view.current().filter(|step| matches!(step.kind, StepKind::Timer { .. }));
-    evidence.extend(deadlines.flat_map(|step| standing.step(step)));
     if standing.worker.is_none() {
-        options.push(format!("windlass resume {run}    afterwards: no worker drives the run now"));
+        options.push(format!("windlass resume {run:#}    afterwards, to continue: the run isn't being driven now"));
     }
-    Answer { headline: format!("Run {run} waits for a person at gate {}.", names.join(", ")), evidence, options }
+    let since = standing.view.open_gates().filter_map(|gate| gate.opened_at).min();
+    let headline = format!("Waiting for approval{}: gate {}", lasted(standing, since), names.join(", "));
+    Answer { headline, evidence, options }
 }
 
 /// Who let the run come so far.
@@ -125,17 +133,23 @@ fn decisions(standing: &Standing<'_>) -> impl Iterator<Item = String> {
 fn ended(standing: &Standing<'_>, end: &RunEnd) -> Answer {
     let run = standing.view.state.run;
     let at = standing.view.ended_at.map(words::moment).unwrap_or_default();
-    let (how, mut evidence) = match end {
-        RunEnd::Completed(_) => ("completed", Vec::new()),
-        RunEnd::Failed(error) => ("failed", vec![error.clone()]),
-        RunEnd::Cancelled(error) => ("was cancelled", vec![error.clone()]),
+    let (error, again) = match end {
+        RunEnd::Completed(_) => (String::new(), None),
+        RunEnd::Failed(error) | RunEnd::Cancelled(error) => way_on(error),
     };
-    let held = standing.view.state.held.iter();
-    evidence.extend(held.map(|(key, change)| format!("still out: {key}{}: {}", words::was(&change.prior), change.text)));
-    let options = vec![format!("windlass history {run}    shows every step")];
-    Answer { headline: format!("Run {run} {how} at {at}; nothing more will happen to it."), evidence, options }
+    let headline = match end {
+        RunEnd::Completed(_) => format!("Completed at {at}."),
+        RunEnd::Failed(_) => format!("Failed at {at}: {error}"),
+        RunEnd::Cancelled(_) if error == "cancelled" => format!("Cancelled at {at}."),
+        RunEnd::Cancelled(_) => format!("Cancelled at {at}: {error}"),
+    };
+    let held = standing.view.state.held.values().map(|held| format!("not reverted: {}", change::with_way_back(held).join("\n")));
+    let evidence = held.flat_map(|lines| lines.lines().map(str::to_owned).collect::<Vec<_>>()).collect();
+    let again = again.map(|command| format!("{command}    continues with the pools that are still paused"));
+    let options = again.into_iter().chain([format!("windlass history {run:#}    shows every step")]).collect();
+    Answer { headline, evidence, options }
 }
 
-fn since(standing: &Standing<'_>, at: Option<windlass_engine::Timestamp>) -> String {
-    at.map(|at| format!(" since {} ({})", words::moment(at), words::duration(standing.now.since(at)))).unwrap_or_default()
+fn lasted(standing: &Standing<'_>, since: Option<Timestamp>) -> String {
+    since.map(|since| format!(" since {} ({})", words::moment(since), rough(standing.now.since(since)))).unwrap_or_default()
 }

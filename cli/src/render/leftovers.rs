@@ -1,15 +1,16 @@
-//! The temporary changes that are out, run by run.
+//! Temporary changes that have not been reverted, run by run.
 
 use serde::Serialize;
-use windlass_engine::OpenRun;
 use windlass_engine::view::RunStatus;
+use windlass_engine::{OpenRun, RunId};
 
+use crate::render::change;
 use crate::words::{self, Lines as _};
 
-/// A temporary change that is out, for programs; a public contract.
+/// A temporary change that has not been reverted, for programs; a public contract.
 #[derive(Serialize)]
 pub(crate) struct Leftover {
-    run: String,
+    run: RunId,
     workflow: String,
     state: RunStatus,
     cluster: Option<String>,
@@ -19,51 +20,54 @@ pub(crate) struct Leftover {
     since: String,
     #[serde(skip)]
     since_in_words: String,
+    /// What is changed, and how to revert it by hand once the run has ended.
     #[serde(skip)]
-    was: String,
+    lines: Vec<String>,
 }
 
 impl Leftover {
-    /// What a run has out.
+    /// What a run has changed for a while.
     pub(crate) fn of_run(run: &OpenRun) -> Vec<Self> {
-        let of = |(key, change): (&String, &windlass_engine::HeldChange)| Self {
-            run: run.run.to_string(),
+        let of = |(key, held): (&String, &windlass_engine::HeldChange)| Self {
+            run: run.run,
             workflow: run.workflow.clone(),
             state: RunStatus::of(run),
             cluster: run.cluster.clone(),
             key: key.clone(),
-            text: change.text.clone(),
-            prior: change.prior.to_value(),
-            since: words::rfc3339(change.since),
-            since_in_words: words::moment(change.since),
-            was: words::was(&change.prior),
+            text: held.text.clone(),
+            prior: held.prior.to_value(),
+            since: words::rfc3339(held.since),
+            since_in_words: words::moment(held.since),
+            lines: if run.ended.is_some() { change::with_way_back(held) } else { vec![change::what(held)] },
         };
         run.held.iter().map(of).collect()
     }
 
-    /// Who gives it back.
-    fn whose(&self) -> String {
+    fn who_reverts(&self) -> String {
         if self.state.is_end() {
-            "the run has ended: by hand".to_owned()
+            "the run has ended, so revert these by hand:".to_owned()
         } else {
-            format!("given back by the run; `windlass cancel {}` ends it", self.run)
+            format!("reverted by the run before it ends, also after `windlass cancel {:#}`:", self.run)
         }
     }
 }
 
-/// Each run with what it has out, and who gives it back.
+/// Each run with its changes, and who reverts them.
 pub(crate) fn text(leftovers: &[Leftover]) -> String {
     let mut text = String::new();
-    let mut last = "";
+    let mut last = None;
     for leftover in leftovers {
-        if leftover.run != last {
-            let cluster = leftover.cluster.as_ref().map(|id| format!(" on cluster {id}")).unwrap_or_default();
-            let gap = if last.is_empty() { "" } else { "\n" };
-            text.line(format!("{gap}{} {}, {}{cluster}", leftover.run, leftover.workflow, leftover.state));
-            text.line(format!("  {}", leftover.whose()));
-            last = &leftover.run;
+        if last != Some(leftover.run) {
+            let cluster = leftover.cluster.as_ref().map(|id| format!(", cluster {id}")).unwrap_or_default();
+            let gap = if last.is_none() { "" } else { "\n" };
+            text.line(format!("{gap}{:#}  {}, {}{cluster}", leftover.run, leftover.workflow, leftover.state));
+            text.line(format!("  {}", leftover.who_reverts()));
+            last = Some(leftover.run);
         }
-        text.line(format!("  {}{}, since {}: {}", leftover.key, leftover.was, leftover.since_in_words, leftover.text));
+        for (number, line) in leftover.lines.iter().enumerate() {
+            let since = if number == 0 { format!(", since {}", leftover.since_in_words) } else { String::new() };
+            text.line(format!("  {line}{since}"));
+        }
     }
     text
 }

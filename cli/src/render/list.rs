@@ -3,8 +3,10 @@
 use serde::Serialize;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::view::RunStatus;
-use windlass_engine::{OpenCommand, OpenRun, ParkReason, Timestamp};
+use windlass_engine::{OpenCommand, OpenRun, ParkReason, RunId, Timestamp};
+use windlass_workflows::WINDOW_SIGNAL;
 
+use crate::books::{is_interrupted, names};
 use crate::render::columns::columns;
 use crate::words;
 
@@ -33,6 +35,22 @@ impl Row {
     }
 }
 
+/// A run in a list. Its `state` is that of its history, which does not know whether a worker drives the run.
+#[derive(Serialize)]
+pub(crate) struct Item {
+    #[serde(flatten)]
+    row: Row,
+    /// Whether it should be under way and no worker drives it.
+    interrupted: bool,
+}
+
+impl Item {
+    /// Sums a run up, beside the worker that the journal has.
+    pub(crate) fn of(run: &OpenRun, worker: Option<&LockOwner>) -> Self {
+        Self { row: Row::of(run), interrupted: is_interrupted(run, worker) }
+    }
+}
+
 /// What the run is at, in words.
 pub(crate) fn step(run: &OpenRun) -> Option<String> {
     if let Some(ParkReason::RetriesExhausted { summary, .. } | ParkReason::InDoubt { summary, .. }) = &run.parked {
@@ -47,40 +65,42 @@ pub(crate) fn step(run: &OpenRun) -> Option<String> {
     };
     run.open.values().min_by_key(rank).map(|open| match open {
         OpenCommand::Activity(activity) => activity.summary.clone(),
-        OpenCommand::Timer { due_at } => format!("wait until {}", words::rfc3339(*due_at)),
+        OpenCommand::Timer { due_at } => format!("wait until {}", words::moment(*due_at)),
+        OpenCommand::Signal { signal } if signal == WINDOW_SIGNAL => "wait for the maintenance window".to_owned(),
         OpenCommand::Signal { signal } => format!("wait for signal {signal}"),
         OpenCommand::Gate { gate, .. } => format!("gate {gate}"),
     })
 }
 
-/// A step column wider than this pushes the rest off the screen.
+/// How a run stands, in one word for people: also whether a worker drives it.
+pub(crate) fn state(run: &OpenRun, worker: Option<&LockOwner>) -> &'static str {
+    match RunStatus::of(run) {
+        status if status.is_end() => status.as_str(),
+        _ if run.parked.is_none() && run.paused.is_some() => "paused",
+        _ if is_interrupted(run, worker) => "interrupted",
+        _ if run.cancelling => "cancelling",
+        status => status.as_str(),
+    }
+}
+
+/// A step column wider than this makes lines that nobody reads.
 const STEP_WIDTH: usize = 60;
 
-/// The runs as a table. On a terminal no line is longer than it is wide.
+/// The runs as a table, the newest last. On a terminal no line is longer than it is wide.
 pub(crate) fn table(runs: &[OpenRun], worker: Option<&LockOwner>, width: Option<usize>) -> String {
-    let header = ["RUN", "WORKFLOW", "STATE", "STARTED", "DRIVEN BY", "STEP"].map(str::to_owned);
-    let rows: Vec<[String; 6]> = std::iter::once(header).chain(runs.iter().map(|run| cells(run, worker))).collect();
+    let ids: Vec<RunId> = runs.iter().map(|run| run.run).collect();
+    let zones: Vec<String> = runs.iter().map(|run| words::zone(run.started_at)).collect();
+    // Said once, unless the clocks were changed in between.
+    let zone = zones.first().filter(|first| zones.iter().all(|zone| zone == *first));
+    let started = zone.map_or_else(|| "STARTED".to_owned(), |zone| format!("STARTED ({zone})"));
+    let header = ["RUN".to_owned(), "WORKFLOW".to_owned(), "STATE".to_owned(), started, "STEP".to_owned()];
+    let row = |(run, name): (&OpenRun, String)| {
+        let started = if zone.is_some() { words::minute(run.started_at) } else { words::moment(run.started_at) };
+        let step = step(run).map_or_else(|| "-".to_owned(), |step| words::one_line(&step, STEP_WIDTH));
+        [name, run.workflow.clone(), state(run, worker).to_owned(), started, step]
+    };
+    let rows: Vec<[String; 5]> = std::iter::once(header).chain(runs.iter().zip(names(&ids)).map(row)).collect();
     columns(&rows, width)
-}
-
-fn cells(run: &OpenRun, worker: Option<&LockOwner>) -> [String; 6] {
-    let status = RunStatus::of(run);
-    [
-        run.run.to_string(),
-        run.workflow.clone(),
-        if run.cancelling && !status.is_end() { format!("{status}, cancelling") } else { status.to_string() },
-        words::moment(run.started_at),
-        driver(status, worker),
-        step(run).map_or_else(|| "-".to_owned(), |step| words::one_line(&step, STEP_WIDTH)),
-    ]
-}
-
-fn driver(status: RunStatus, worker: Option<&LockOwner>) -> String {
-    match worker {
-        _ if status.is_end() => "-".to_owned(),
-        Some(owner) => format!("pid {}", owner.pid),
-        None => "nobody".to_owned(),
-    }
 }
 
 /// How long ago something was, in words.

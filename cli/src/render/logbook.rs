@@ -4,9 +4,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use console::Style;
-use windlass_engine::{CommandId, Event, OpenRun, ParkReason, ProbeVerdict, Record, Timestamp};
+use windlass_activities::condition::HELD_UP;
+use windlass_activities::deadline::ReadDeadlines;
+use windlass_engine::{
+    Activity as _, CommandId, Effect, Event, HeldChange, Json, OpenRun, ParkReason, ProbeVerdict, Record, Timestamp,
+};
+use windlass_workflows::{Override, WINDOW_SIGNAL};
 
 use crate::procedure;
+use crate::render::change;
+use crate::render::result::result;
 use crate::ui::Ui;
 use crate::words::{self, Lines as _};
 
@@ -16,6 +23,8 @@ pub(crate) struct Logbook {
     began: Option<Timestamp>,
     day: Option<String>,
     open: BTreeMap<u32, Open>,
+    /// Whether everything is told, also what only developers want to know.
+    detailed: bool,
     /// Whether a worker's first look at a new run is still to come.
     fresh: bool,
 }
@@ -30,6 +39,15 @@ struct Styles {
 struct Open {
     summary: String,
     since: Timestamp,
+    /// Its good end is not worth a line.
+    quiet: bool,
+}
+
+/// What a record says to people.
+pub(crate) struct Entry {
+    /// The day and its zone.
+    day: String,
+    text: String,
 }
 
 /// How a line is coloured.
@@ -63,19 +81,37 @@ impl Logbook {
             bad: on(Style::new().red()),
             person: on(Style::new().cyan()),
         };
-        Self { styles, began: None, day: None, open: BTreeMap::new(), fresh: true }
+        Self { styles, began: None, day: None, open: BTreeMap::new(), detailed: false, fresh: true }
     }
 
-    /// The lines of a record, each ended; a new day gets a line of its own.
+    /// Tells everything.
+    #[must_use]
+    pub(crate) fn detailed(mut self, detailed: bool) -> Self {
+        self.detailed = detailed;
+        self
+    }
+
+    /// The lines of a record, each ended; a new day gets a line of its own. Nothing if it says nothing to people.
     pub(crate) fn lines(&mut self, record: &Record) -> String {
-        let began = *self.began.get_or_insert(record.at);
-        let mut text = String::new();
-        let today = words::day(record.at);
-        if self.day.as_ref() != Some(&today) {
-            text.line(format!("{}", self.styles.dim.apply_to(format!("── {today} ──"))));
-            self.day = Some(today);
+        self.entry(record).map(|entry| self.dated(entry)).unwrap_or_default()
+    }
+
+    /// An entry as it is printed behind the ones before it.
+    pub(crate) fn dated(&mut self, Entry { day, text }: Entry) -> String {
+        if self.day.as_ref() == Some(&day) {
+            return text;
         }
-        let (tone, said) = self.say(record);
+        let heading = format!("{}\n{text}", self.styles.dim.apply_to(format!("── {day} ──")));
+        self.day = Some(day);
+        heading
+    }
+
+    /// What a record says, to be printed now or later.
+    pub(crate) fn entry(&mut self, record: &Record) -> Option<Entry> {
+        let began = *self.began.get_or_insert(record.at);
+        let (tone, said) = self.say(record)?;
+        let said = words::local_times(&said);
+        let mut text = String::new();
         let style = match tone {
             Tone::Plain => &Style::new(),
             Tone::Dim => &self.styles.dim,
@@ -91,10 +127,10 @@ impl Logbook {
         for more in said {
             text.line(format!("{:INDENT$}  {}", "", more.trim_end()));
         }
-        text
+        Some(Entry { day: format!("{} {}", words::day(record.at), words::zone(record.at)), text })
     }
 
-    fn say(&mut self, record: &Record) -> (Tone, String) {
+    fn say(&mut self, record: &Record) -> Option<(Tone, String)> {
         match &record.event {
             Event::RunStarted { .. }
             | Event::RunResumed { .. }
@@ -105,7 +141,7 @@ impl Logbook {
             | Event::RunUnpaused { .. }
             | Event::RunCompleted { .. }
             | Event::RunFailed { .. }
-            | Event::RunCancelled { .. } => self.of_run(&record.event),
+            | Event::RunCancelled { .. } => Some(self.of_run(&record.event)),
             Event::ActivityScheduled { .. }
             | Event::ActivityStarted { .. }
             | Event::ActivityCompleted { .. }
@@ -117,7 +153,7 @@ impl Logbook {
             | Event::StepSkipped { .. }
             | Event::StepMarkedDone { .. }
             | Event::TimeoutChanged { .. }
-            | Event::NoteAdded { .. } => self.of_override(record),
+            | Event::NoteAdded { .. } => Some(self.of_override(record)),
             Event::TimerStarted { .. }
             | Event::TimerFired { .. }
             | Event::CommandCancelled { .. }
@@ -129,7 +165,7 @@ impl Logbook {
             | Event::GateOpened { .. }
             | Event::GateApproved { .. }
             | Event::GateRejected { .. }
-            | Event::CancelRequested { .. } => self.of_person(record),
+            | Event::CancelRequested { .. } => Some(self.of_person(record)),
         }
     }
 
@@ -140,12 +176,14 @@ impl Logbook {
                 let cluster = cluster.as_ref().map(|id| format!(" on cluster {id}")).unwrap_or_default();
                 let accepted = procedure::accepted_in(input).into_iter();
                 let accepted = accepted.map(|one| format!("\ncheck {} {one}", one.check)).collect::<Vec<_>>().concat();
-                (Tone::Person, format!("{by} started {workflow}{cluster} (revision {revision}, windlass {build}){accepted}"))
+                let version = self.detail(|| format!(" (revision {revision}, windlass {build})"));
+                (Tone::Person, format!("{by} started {workflow}{cluster}{version}{accepted}"))
             }
             Event::RunResumed { incarnation, build, host, pid, epoch } => {
-                let what = if std::mem::take(&mut self.fresh) { "driven by" } else { "resumed by" };
+                let what = if std::mem::take(&mut self.fresh) { "running" } else { "resumed" };
                 let epoch = epoch.map(|epoch| format!(", lease epoch {epoch}")).unwrap_or_default();
-                (Tone::Dim, format!("{what} worker {incarnation}: pid {pid} on {host}, windlass {build}{epoch}"))
+                let worker = self.detail(|| format!(" (worker {incarnation}, windlass {build}{epoch})"));
+                (Tone::Dim, format!("{what} on {host}, pid {pid}{worker}"))
             }
             Event::RunAdopted { from, host, by, reason } => {
                 (Tone::Person, format!("{by} adopted the run on {host}, from {from}{}", because(reason.as_ref())))
@@ -153,15 +191,10 @@ impl Logbook {
             Event::RunParked { why } => (Tone::Bad, format!("parked: {}", park_reason(why))),
             Event::RunPaused { by, reason } => (Tone::Person, format!("{by} paused the run: {reason}")),
             Event::RunUnpaused { by, reason } => (Tone::Person, format!("{by} unpaused the run{}", because(reason.as_ref()))),
-            Event::RunUnparked { by, reason } => (Tone::Person, format!("{by} let the run go on{}", because(reason.as_ref()))),
-            Event::RunCompleted { output } => {
-                let output = if output.as_str() == "null" {
-                    String::new()
-                } else {
-                    format!(": {}", words::one_line(output.as_str(), 200))
-                };
-                (Tone::Good, format!("completed{output}"))
+            Event::RunUnparked { by, reason } => {
+                (Tone::Person, format!("{by} resumed the parked run{}", because(reason.as_ref())))
             }
+            Event::RunCompleted { output } => (Tone::Good, format!("completed{}", because(result(output).as_ref()))),
             Event::RunFailed { error } => (Tone::Bad, format!("failed: {error}")),
             Event::RunCancelled { error } if error == "cancelled" => (Tone::Bad, "cancelled".to_owned()),
             Event::RunCancelled { error } => (Tone::Bad, format!("cancelled: {error}")),
@@ -170,64 +203,70 @@ impl Logbook {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "`say` has sorted the events")]
-    fn of_attempt(&mut self, record: &Record) -> (Tone, String) {
-        match &record.event {
-            Event::ActivityScheduled { command, class, summary, approval, .. } => {
+    fn of_attempt(&mut self, record: &Record) -> Option<(Tone, String)> {
+        Some(match &record.event {
+            Event::ActivityScheduled { command, activity, class, summary, approval, .. } => {
                 self.fresh = false;
                 let summary = self.opened(*command, summary, record.at);
+                if activity == ReadDeadlines::NAME.as_str() {
+                    self.quieten(*command)?;
+                }
                 let approval = approval.as_ref().map(|gate| format!(", approved at gate {gate}")).unwrap_or_default();
-                (Tone::Plain, format!("begin: {summary} [{class}{approval}]"))
+                let effect =
+                    if *class == Effect::Observe { String::new() } else { format!(" [{}{approval}]", words::effect(*class)) };
+                (Tone::Plain, format!("started: {summary}{effect}"))
             }
             Event::ActivityStarted { command, attempt } => {
                 (Tone::Plain, format!("attempt {attempt}: {}", self.summary(command.0)))
             }
-            Event::ActivityCompleted { command, attempt, evidence, .. } => {
-                let (summary, took) = self.close(command.0, record.at);
+            Event::ActivityCompleted { command, attempt, output, evidence } => {
+                let (summary, took) = self.close_well(command.0, record.at)?;
                 let attempts = if *attempt > 1 { format!(", attempt {attempt}") } else { String::new() };
-                let found = evidence.as_ref().map(|seen| format!("\nit had taken effect; seen: {seen}")).unwrap_or_default();
-                (Tone::Good, format!("done: {summary} ({took}{attempts}){found}"))
+                let found = evidence.as_ref().map(|seen| format!("\nconfirmed by the cluster: {seen}")).unwrap_or_default();
+                let troubles = held_up(output).into_iter().map(|line| format!("\n{line}")).collect::<String>();
+                (Tone::Good, format!("done: {summary} ({took}{attempts}){found}{troubles}"))
             }
             Event::ActivityRetryScheduled { command, attempt, error, due_at } => {
                 let wait = words::duration(due_at.since(record.at));
                 let due = words::moment_near(*due_at, record.at);
                 let summary = self.summary(command.0);
-                (Tone::Bad, format!("attempt {attempt} failed: {summary}: {error}\nnext attempt at {due}, in {wait}"))
+                (Tone::Bad, format!("attempt {attempt} failed: {summary}: {error}\nnext attempt at {due} (in {wait})"))
             }
             Event::ActivityFailed { command, attempt, error } => {
                 let (summary, took) = self.close(command.0, record.at);
-                (Tone::Bad, format!("failed for good: {summary} ({took}, attempt {attempt}): {error}"))
+                (Tone::Bad, format!("failed permanently: {summary} ({took}, attempt {attempt}): {error}"))
             }
             Event::ActivityInDoubt { command, attempt, reason } => {
-                (Tone::Bad, format!("in doubt: attempt {attempt} of {}: {reason}", self.summary(command.0)))
+                (Tone::Bad, format!("outcome unknown: {}, attempt {attempt}: {reason}", self.summary(command.0)))
             }
             Event::ActivityProbed { command, verdict, evidence, .. } => {
                 let verdict = match verdict {
-                    ProbeVerdict::DidNotHappen => "it did not happen",
-                    ProbeVerdict::CannotTell => "it cannot be told",
+                    ProbeVerdict::DidNotHappen => "it did not take effect",
+                    ProbeVerdict::CannotTell => "its outcome is still unknown",
                 };
-                (Tone::Plain, format!("probed {}: {verdict}; seen: {evidence}", self.summary(command.0)))
+                (Tone::Plain, format!("checked {}: {verdict} ({evidence})", self.summary(command.0)))
             }
-            _ => (Tone::Plain, String::new()),
-        }
+            _ => return None,
+        })
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "`say` has sorted the events")]
     fn of_override(&mut self, record: &Record) -> (Tone, String) {
         let said = match &record.event {
             Event::RetryRequested { command, by, reason } => {
-                format!("{by} wants another attempt at once: {}: {reason}", self.summary(command.0))
+                format!("{by} retried {}: {reason}", self.summary(command.0))
             }
             Event::StepSkipped { command, by, reason, .. } => {
                 let (summary, took) = self.close(command.0, record.at);
-                format!("{by} skipped: {summary} ({took}): {reason}\nit counts as done without being done")
+                format!("{by} skipped {summary} ({took}): {reason}\nmarked as done without running it")
             }
             Event::StepMarkedDone { command, by, reason, evidence, .. } => {
                 let (summary, took) = self.close(command.0, record.at);
-                format!("{by} marked as done: {summary} ({took}): {reason}\nevidence: {evidence}")
+                format!("{by} marked {summary} as done ({took}): {reason}\nevidence: {evidence}")
             }
             Event::TimeoutChanged { command, seconds, by, reason } => {
                 let limit = words::duration(Duration::from_secs(*seconds));
-                format!("{by} gives each attempt {limit}: {}: {reason}", self.summary(command.0))
+                format!("{by} set the timeout of {} to {limit}: {reason}", self.summary(command.0))
             }
             Event::NoteAdded { by, text } => format!("{by} noted: {text}"),
             _ => String::new(),
@@ -236,54 +275,70 @@ impl Logbook {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "`say` has sorted the events")]
-    fn of_workflow(&mut self, record: &Record) -> (Tone, String) {
-        match &record.event {
+    fn of_workflow(&mut self, record: &Record) -> Option<(Tone, String)> {
+        Some(match &record.event {
             Event::TimerStarted { command, due_at, why, .. } => {
-                let what = why.as_ref().map(|why| format!(" for {why},")).unwrap_or_default();
+                let what = why.as_ref().map(|why| format!(" for {why}")).unwrap_or_default();
                 let until = format!("wait{what} until {}", words::moment_near(*due_at, record.at));
                 let summary = self.opened(*command, &until, record.at);
-                (Tone::Plain, format!("{summary}, for {}", words::duration(due_at.since(record.at))))
+                // The watch over the deadlines sleeps beside the work; a gate opens when one comes near.
+                if why.as_ref().is_some_and(|why| why.contains("deadline")) {
+                    self.quieten(*command)?;
+                }
+                (Tone::Plain, format!("{summary} ({})", words::duration(due_at.since(record.at))))
             }
             Event::TimerFired { command } => {
-                let (summary, took) = self.close(command.0, record.at);
+                let (summary, took) = self.close_well(command.0, record.at)?;
                 (Tone::Plain, format!("done: {summary} ({took})"))
             }
             Event::CommandCancelled { target, .. } => {
-                let (summary, took) = self.close(target.0, record.at);
-                (Tone::Dim, format!("given up: {summary} ({took})"))
+                let (summary, took) = self.close_well(target.0, record.at)?;
+                (Tone::Dim, format!("stopped: {summary} ({took})"))
             }
-            Event::PatchMarked { patch, .. } => (Tone::Dim, format!("runs with change {patch}")),
+            Event::PatchMarked { patch, .. } if self.detailed => (Tone::Dim, format!("workflow patch: {patch}")),
             Event::ChangeHeld { key, text, prior, .. } => {
-                (Tone::Plain, format!("temporary change {key}{}: {text}", words::was(prior)))
+                let held = HeldChange { text: text.clone(), prior: prior.clone(), since: record.at };
+                let key = self.detail(|| format!(" [{key}]"));
+                (Tone::Plain, format!("temporary change: {}{key}", change::what(&held)))
             }
-            Event::ChangeGivenBack { key, .. } => (Tone::Good, format!("given back: {key}")),
-            _ => (Tone::Plain, String::new()),
-        }
+            Event::ChangeGivenBack { key, .. } => (Tone::Good, format!("reverted: {key}")),
+            _ => return None,
+        })
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "`say` has sorted the events")]
     fn of_person(&mut self, record: &Record) -> (Tone, String) {
         match &record.event {
+            Event::SignalAwaited { command, signal, .. } if signal == WINDOW_SIGNAL => {
+                let summary = self.opened(*command, "waiting for the window (or `windlass resume --now`)", record.at);
+                // The window's own timer says how it ended.
+                let _ = self.quieten(*command);
+                (Tone::Plain, summary)
+            }
             Event::SignalAwaited { command, signal, .. } => {
                 (Tone::Plain, self.opened(*command, &format!("wait for signal {signal}"), record.at))
             }
+            Event::SignalReceived { signal, payload, by } if signal == WINDOW_SIGNAL => {
+                let reason = payload.to::<Override>().ok().map(|word| word.reason);
+                (Tone::Person, format!("{by} started the step outside its window{}", because(reason.as_ref())))
+            }
             Event::SignalReceived { signal, payload, by } => match procedure::plan_in(&record.event) {
                 Some(plan) => {
-                    (Tone::Person, format!("{by} agreed to plan {}: {}", plan.digest, words::count(plan.steps.len(), "step")))
+                    (Tone::Person, format!("{by} approved plan {}: {}", plan.digest, words::count(plan.steps.len(), "step")))
                 }
                 None => (Tone::Person, format!("{by} sent signal {signal}: {payload}")),
             },
             Event::GateOpened { gate, text, .. } => (Tone::Person, format!("gate {gate}: {text}")),
             Event::GateApproved { gate, by, reason, in_advance, seen, plan } => {
                 let early = if *in_advance { " in advance" } else { "" };
-                let bound = bound_to(seen.as_deref(), plan.as_deref());
+                let bound = self.detail(|| bound_to(seen.as_deref(), plan.as_deref()));
                 (Tone::Person, format!("{by} approved gate {gate}{early}{bound}{}", because(reason.as_ref())))
             }
             Event::GateRejected { gate, by, reason } => {
                 (Tone::Person, format!("{by} rejected gate {gate}{}", because(reason.as_ref())))
             }
             Event::CancelRequested { by, reason } => {
-                (Tone::Person, format!("{by} asked to cancel the run{}", because(reason.as_ref())))
+                (Tone::Person, format!("{by} cancelled the run{}", because(reason.as_ref())))
             }
             _ => (Tone::Plain, String::new()),
         }
@@ -292,12 +347,31 @@ impl Logbook {
     /// Remembers a step that begins; it is called by its number and its summary from then on.
     fn opened(&mut self, command: CommandId, summary: &str, since: Timestamp) -> String {
         let summary = format!("{command} {summary}");
-        self.open.insert(command.0, Open { summary: summary.clone(), since });
+        self.open.insert(command.0, Open { summary: summary.clone(), since, quiet: false });
         summary
+    }
+
+    /// Leaves out the good end of a step, and with `?` its beginning; not where everything is told.
+    fn quieten(&mut self, command: CommandId) -> Option<()> {
+        if let Some(open) = self.open.get_mut(&command.0) {
+            open.quiet = !self.detailed;
+        }
+        self.detailed.then_some(())
+    }
+
+    fn detail(&self, text: impl FnOnce() -> String) -> String {
+        if self.detailed { text() } else { String::new() }
     }
 
     fn summary(&self, command: u32) -> &str {
         self.open.get(&command).map_or("(a step that has ended)", |open| &open.summary)
+    }
+
+    /// As [`close`](Self::close); `None` if that is not worth a line.
+    fn close_well(&mut self, command: u32, at: Timestamp) -> Option<(String, String)> {
+        let quiet = self.open.get(&command).is_some_and(|open| open.quiet);
+        let closed = self.close(command, at);
+        (!quiet).then_some(closed)
     }
 
     fn close(&mut self, command: u32, at: Timestamp) -> (String, String) {
@@ -326,14 +400,23 @@ pub(crate) fn standstill(run: &OpenRun) -> Option<String> {
     (!reasons.is_empty()).then(|| reasons.join("; "))
 }
 
+/// What held a wait up, as it stands in its evidence.
+fn held_up(output: &Json) -> Vec<String> {
+    let evidence = output.to_value()["evidence"].as_str().map(str::to_owned).unwrap_or_default();
+    evidence.lines().filter(|line| line.starts_with(HELD_UP)).map(str::to_owned).collect()
+}
+
 /// Why a run is parked, in one line.
 pub(crate) fn park_reason(why: &ParkReason) -> String {
     match why {
         ParkReason::RetriesExhausted { summary, attempts, error, .. } => {
-            format!("{summary} failed {}: {error}", if *attempts == 1 { "once".to_owned() } else { format!("{attempts} times") })
+            format!(
+                "step \"{summary}\" failed {}: {error}",
+                if *attempts == 1 { "once".to_owned() } else { format!("{attempts} times") }
+            )
         }
         ParkReason::InDoubt { summary, evidence, .. } => {
-            format!("nobody can tell whether this took effect: {summary}; seen: {evidence}")
+            format!("unknown whether this took effect: {summary} ({evidence})")
         }
         ParkReason::Nondeterminism { message } | ParkReason::Unsupported { message } => message.clone(),
     }

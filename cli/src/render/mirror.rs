@@ -38,7 +38,7 @@ impl MirrorStanding {
                 let records = words::count(usize::try_from(self.behind).unwrap_or(usize::MAX), "record");
                 format!("{records} behind for {}", words::duration(now.since(since)))
             }
-            None => "has every record".to_owned(),
+            None => "up to date".to_owned(),
         };
         format!("{target}{required}: {lag}{error}")
     }

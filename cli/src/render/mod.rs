@@ -1,9 +1,12 @@
 //! How runs are shown: for people as a logbook and tables, for programs as JSON.
 
 pub(crate) mod calendar;
+pub(crate) mod cause;
+pub(crate) mod change;
 pub(crate) mod check;
 pub(crate) mod columns;
 pub(crate) mod comparison;
+pub(crate) mod essentials;
 pub(crate) mod explain;
 pub(crate) mod history;
 pub(crate) mod leftovers;
@@ -15,5 +18,8 @@ pub(crate) mod parked;
 pub(crate) mod plan;
 pub(crate) mod preflight;
 pub(crate) mod rehearsal;
+pub(crate) mod result;
+pub(crate) mod rollout;
 pub(crate) mod schedule;
 pub(crate) mod status;
+pub(crate) mod wrap;

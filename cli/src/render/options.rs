@@ -1,4 +1,4 @@
-//! What a person can do about a run right now, as commands. What the engine would refuse is not offered.
+//! What a person can do about a run right now: look at the cause and remove it, then commands. What the engine would refuse is not offered.
 
 use windlass_engine::control::{Grounds, Refusal, Request, What, decide};
 use windlass_engine::view::{StepKind, StepState, StepView};
@@ -6,30 +6,55 @@ use windlass_engine::{CommandId, Event, ParkReason};
 
 use crate::render::schedule::Schedule;
 use crate::render::status::Standing;
+use crate::render::wrap::wrap;
 
 /// A command, and what it does where that needs saying.
 fn option(command: &str, effect: &str) -> String {
     if effect.is_empty() { command.to_owned() } else { format!("{command}    {effect}") }
 }
 
-/// Everything that applies to a run that is not over: what moves it first, then the overrides of its steps, then its end.
+/// An option on lines of a width: what does not fit beside the command stands below it.
+pub(crate) fn lay_out(option: &str, width: usize) -> Vec<String> {
+    match option.split_once("    ") {
+        Some((command, effect)) if console::measure_text_width(option) > width => {
+            let effect = wrap(&format!("    {effect}"), width, 0);
+            std::iter::once(command.to_owned()).chain(effect).collect()
+        }
+        Some(_) => vec![option.to_owned()],
+        None => wrap(option, width, 4),
+    }
+}
+
+/// What shows the cause and what removes it.
+fn remedies(standing: &Standing<'_>) -> Vec<String> {
+    let Some(cause) = standing.situation().cause() else { return Vec::new() };
+    let look = cause.look.map(|command| option(&command, "shows what is wrong; changes nothing"));
+    let remedy = cause.remedy.map(|remedy| format!("fix the cause: {remedy}. The run then continues by itself"));
+    look.into_iter().chain(remedy).collect()
+}
+
+/// Everything that applies to a run that is not over: what removes the cause first, then what moves the run, then the overrides of its
+/// steps, then its end.
 pub(crate) fn of_run(standing: &Standing<'_>) -> Vec<String> {
     let state = &standing.view.state;
     let run = state.run;
-    let mut options = Vec::new();
+    let mut options = remedies(standing);
     if Schedule::of(standing.view).awaited().is_some() {
-        let command = format!("windlass resume {run} --now --reason '…'");
-        options.push(option(&command, "does not wait for the window"));
+        let command = format!("windlass resume {run:#} --now --reason '…'");
+        options.push(option(&command, "starts now, outside of the window"));
     }
     if state.paused.is_some() {
-        options.push(option(&format!("windlass unpause {run}"), "lets it begin things again"));
+        options.push(option(&format!("windlass unpause {run:#}"), "lets new steps start again"));
     }
     options.extend(moving(standing));
     if !matches!(state.parked, Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. })) {
-        options.extend(standing.view.current().flat_map(|step| of_step(standing, step)));
+        options.extend(standing.situation().steps().into_iter().flat_map(|step| of_step(standing, step)));
     }
     if !state.cancelling {
-        options.push(option(&format!("windlass cancel {run}"), "gives back what is held and ends the run"));
+        options.push(option(
+            &format!("windlass cancel {run:#}"),
+            "reverts temporary changes and ends the run; it can't be continued",
+        ));
     }
     options
 }
@@ -37,20 +62,20 @@ pub(crate) fn of_run(standing: &Standing<'_>) -> Vec<String> {
 /// What lets the run go on as it stands.
 fn moving(standing: &Standing<'_>) -> Option<String> {
     let run = standing.view.state.run;
-    let command = format!("windlass resume {run}");
+    let command = format!("windlass resume {run:#}");
     if standing.view.state.paused.is_some() {
         return None;
     }
     if standing.worker.is_some() {
         let waits = standing.view.state.parked.is_none();
-        return waits.then(|| option(&format!("windlass history {run} --follow"), "to wait and watch"));
+        return waits.then(|| option(&format!("windlass history {run:#} --follow"), "follows the run"));
     }
     let effect = match &standing.view.state.parked {
-        Some(ParkReason::RetriesExhausted { .. }) => "once the cause is gone; it tries again from this very step",
-        Some(ParkReason::InDoubt { .. }) => "looks again; goes on as soon as the cluster gives a clear answer",
-        Some(ParkReason::Nondeterminism { .. }) => "with the build that recorded the run, or one that was mended",
+        Some(ParkReason::RetriesExhausted { .. }) => "once the cause is fixed; tries this step again",
+        Some(ParkReason::InDoubt { .. }) => "checks again; continues once the cluster gives a clear answer",
+        Some(ParkReason::Nondeterminism { .. }) => "with the build that recorded the run, or a fixed one",
         Some(ParkReason::Unsupported { .. }) => "with a build that has what is missing",
-        None => "goes on from the exact step it reached",
+        None => "continues from the exact step it reached",
     };
     Some(option(&command, effect))
 }
@@ -58,38 +83,41 @@ fn moving(standing: &Standing<'_>) -> Option<String> {
 /// The overrides that fit a step as it stands.
 fn of_step(standing: &Standing<'_>, step: &StepView) -> Vec<String> {
     let (run, number) = (standing.view.state.run, step.command.0);
-    let named = |verb: &str, rest: &str| format!("windlass {verb} {run} {number}{rest} --reason '…'");
+    let named = |verb: &str, rest: &str| format!("windlass {verb} {run:#} {number}{rest} --reason '…'");
     let name = || step.command.to_string();
     let mut options = Vec::new();
-    // A wait that nobody drives begins anew with the next worker.
+    // A wait without a worker starts again with the next one.
     let cut_off = step.state == StepState::Running && standing.worker.is_none();
     if !cut_off && fits(standing, What::Retry { step: name() }).is_ok() {
         let effect = match step.state {
-            StepState::InDoubt => "looks again at once whether it took effect",
-            StepState::RetryDue { .. } => "tries it again at once",
+            StepState::InDoubt => "checks again now whether it took effect",
+            StepState::RetryDue { .. } => "tries again now",
             StepState::Running
             | StepState::Waiting
             | StepState::Done
             | StepState::Skipped
             | StepState::Failed
-            | StepState::GivenUp => "breaks the wait off and begins it anew",
+            | StepState::GivenUp => "stops this attempt and starts a new one",
         };
         options.push(option(&named("retry", ""), effect));
     }
     if may_be_skipped(standing, step) {
-        options.push(option(&named("skip", ""), "counts it as done without doing it"));
+        options.push(option(&named("skip", ""), "marks the step as done without running it; later steps rely on it"));
     }
     let attest = |output: Option<&str>| format!(" --evidence '…'{}", output.unwrap_or_default());
     match fits(standing, What::MarkDone { step: name(), evidence: "…".to_owned(), output: None }) {
-        Ok(_) => options.push(option(&named("mark-done", &attest(None)), "records that it is done, and by whom")),
+        Ok(_) => options.push(option(
+            &named("mark-done", &attest(None)),
+            "marks the step as done, with your evidence on record; later steps rely on it",
+        )),
         Err(Refusal::NeedsOutput { .. }) => {
             let command = named("mark-done", &attest(Some(" --result '{…}'")));
-            options.push(option(&command, "records that it is done; the workflow needs its result"));
+            options.push(option(&command, "marks the step as done; later steps need its result"));
         }
         Err(_) => {}
     }
     if fits(standing, What::SetTimeout { step: name(), seconds: 1 }).is_ok() {
-        options.push(option(&named("set-timeout", " 2h"), "gives each attempt so long"));
+        options.push(option(&named("set-timeout", " 2h"), "sets the timeout of each attempt"));
     }
     options
 }

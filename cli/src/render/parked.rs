@@ -8,8 +8,8 @@ use crate::words;
 pub(crate) fn explain(run: &OpenRun) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(pause) = &run.paused {
-        lines.push(format!("{} paused it at {}: {}", pause.by, words::moment(pause.since), pause.reason));
-        lines.push("Nothing new begins; what was in flight has finished or finishes.".to_owned());
+        lines.push(format!("paused by {} at {}: {}", pause.by, words::moment(pause.since), pause.reason));
+        lines.push("No new step starts; running ones finish.".to_owned());
     }
     lines.extend(run.parked.iter().flat_map(reason));
     lines
@@ -18,17 +18,21 @@ pub(crate) fn explain(run: &OpenRun) -> Vec<String> {
 fn reason(why: &ParkReason) -> Vec<String> {
     match why {
         ParkReason::RetriesExhausted { command, summary, attempts, error } => vec![
-            format!("Step {command}, {summary}, did not succeed in {attempts} attempts, so windlass stopped trying."),
+            format!("Step {command} ({summary}) failed {}, so windlass stopped retrying.", times(*attempts)),
             format!("last error ({}): {}", error.code, error.message),
-            "Nothing was undone; what is held stays held.".to_owned(),
+            "Nothing was reverted; temporary changes stay in place.".to_owned(),
         ],
         ParkReason::InDoubt { command, summary, evidence } => vec![
-            format!("An attempt of step {command} began and its end is unknown: {summary}."),
-            format!("The cluster does not tell whether it took effect; seen: {evidence}"),
-            "windlass will not repeat it blindly.".to_owned(),
+            format!("Step {command} ({summary}) was interrupted, and may or may not have taken effect."),
+            format!("The cluster gives no clear answer: {evidence}"),
+            "windlass does not repeat the step until that is clear.".to_owned(),
         ],
         ParkReason::Nondeterminism { message } | ParkReason::Unsupported { message } => {
             message.lines().map(str::to_owned).collect()
         }
     }
+}
+
+fn times(attempts: u32) -> String {
+    if attempts == 1 { "once".to_owned() } else { format!("{attempts} times") }
 }

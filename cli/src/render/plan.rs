@@ -1,66 +1,155 @@
-//! A plan, for people.
+//! A plan, for people: what it is, what it takes, the steps, and what stands in the way.
 
-use std::time::Duration;
+use std::fmt::Write as _;
 
-use windlass_engine::Effect;
+use serde_json::{Value, json};
+use windlass_activities::parse::in_natural_order;
+use windlass_engine::{Effect, RunId, Timestamp};
+use windlass_workflows::outline::Outline;
 use windlass_workflows::{PlacedStep, Plan, PlannedStep};
 
-use crate::render::calendar;
+use crate::render::{calendar, essentials};
 use crate::words::{self, Lines as _};
 
-/// The facts above the steps have the digests in full.
-const SUMMARY_WIDTH: usize = 84;
+/// A longer summary pushes the class of every step off the screen.
+const SUMMARY_WIDTH: usize = 110;
+
+/// A screen narrower than this is written past its edge.
+const NARROWEST: usize = 60;
 
 /// More nodes of a pool than this are counted, not named.
 const NODES_NAMED: usize = 6;
 
-/// The facts, the steps with class, gate and time, and what stands in the way.
-pub(crate) fn text(plan: &Plan) -> String {
-    draw(plan, false)
+/// A step that takes no longer is a moment.
+const MOMENT_SECONDS: u64 = 60;
+
+/// How a plan is laid out.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Layout {
+    /// The columns of the terminal; none if it is not one, so that nothing is cut or wrapped.
+    pub(crate) width: Option<usize>,
+    /// With every step, its class and number, and everything that was resolved.
+    pub(crate) in_full: bool,
+    /// With the exact requests of each step, too.
+    pub(crate) requests: bool,
+    /// The run that is open on the cluster, because of which the checks fail.
+    pub(crate) open_run: Option<RunId>,
 }
 
-/// The same with the exact requests of each step.
-pub(crate) fn text_with_requests(plan: &Plan) -> String {
-    draw(plan, true)
-}
-
-fn draw(plan: &Plan, requests: bool) -> String {
-    let mut text = format!("{} on cluster {}, plan {}\n\n", plan.workflow, plan.cluster, plan.digest);
-    for fact in &plan.facts {
-        text.line(format!("  {fact}"));
-    }
-    for (pool, nodes) in &plan.nodes {
-        text.line(format!("  nodes of {pool}: {}", names(nodes)));
+/// The plan as it is read before a yes.
+pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
+    let width = layout.width.map_or(usize::MAX, |width| width.max(NARROWEST));
+    let mut text = format!("plan: {}\n{}\n\n", essentials::title(plan, outline), essentials::summary(outline));
+    draw_facts(&mut text, plan, outline, width);
+    if layout.in_full {
+        draw_resolved(&mut text, plan);
     }
     text.push_str("\nsteps\n");
-    draw_steps(&mut text, plan, requests);
+    if layout.in_full || layout.requests {
+        draw_every_step(&mut text, plan, layout.requests);
+    } else {
+        draw_steps(&mut text, plan, outline, layout.width);
+    }
     if let Some(calendar) = &plan.calendar {
         let begins = plan.steps.first().and_then(|step| step.expected_at).unwrap_or_default();
         text.push('\n');
         text.push_str(&calendar::text(calendar, begins, 1, &placed(plan)));
     }
     if !plan.restores.is_empty() {
-        text.push_str("\ngiven back on every ending\n");
+        text.push_str("\ntemporary changes, reverted at the end\n");
         for change in &plan.restores {
-            text.line(format!("  {change}"));
+            text.line(format!("  {}", if layout.in_full { change } else { without_command(change) }));
+        }
+        if plan.restores.iter().any(|change| change.starts_with("pool ")) {
+            text.line("  If the run ends early, pools whose nodes would reboot stay paused.");
         }
     }
-    let (p50, p90) = total(plan);
-    text.line(format!(
-        "\nin one of two cases done within {}, in nine of ten within {}",
-        words::duration(p50),
-        words::duration(p90)
-    ));
-    for source in &plan.reckoned_from {
-        text.line(format!("  {source}"));
+    if !plan.reckoned_from.is_empty() {
+        text.push_str("\nestimates\n");
+        plan.reckoned_from.iter().for_each(|source| add_wrapped(&mut text, "  ", source, width));
     }
-    for warning in &plan.warnings {
-        text.line(format!("warning: {warning}"));
+    let notes = plan.warnings.len() + plan.blockers.len();
+    if notes > 0 {
+        text.push('\n');
     }
-    for blocker in &plan.blockers {
-        text.line(format!("blocks: {}", blocker.replace('\n', "\n        ")));
+    // What another worker does comes first: it explains most of the rest. What the open run itself changed needs no advice.
+    let is_lock = |warning: &&String| warning.starts_with("lock: ");
+    let is_of_run = |warning: &&String| layout.open_run.is_some_and(|run| warning.contains(&run.to_string()));
+    let (locks, others): (Vec<&String>, Vec<&String>) =
+        plan.warnings.iter().filter(|warning| !is_of_run(warning)).partition(is_lock);
+    for warning in locks.into_iter().chain(others) {
+        add_wrapped(&mut text, "warning: ", &words::local_times(warning), width);
+    }
+    match layout.open_run {
+        Some(run) if !plan.blockers.is_empty() => {
+            let fail = if plan.blockers.len() == 1 {
+                "1 check fails".to_owned()
+            } else {
+                format!("{} checks fail", plan.blockers.len())
+            };
+            let note = format!("{fail} while run {run:#} is open; plan again when it has ended");
+            add_wrapped(&mut text, "blocks: ", &note, width);
+        }
+        Some(_) | None => {
+            plan.blockers.iter().for_each(|blocker| add_wrapped(&mut text, "blocks: ", &words::local_times(blocker), width));
+        }
     }
     text
+}
+
+/// The plan for programs: its times in RFC 3339 beside the microseconds, and the outline.
+pub(crate) fn value(plan: &Plan, outline: &Outline) -> Result<Value, serde_json::Error> {
+    let mut value = serde_json::to_value(plan)?;
+    add_times(&mut value);
+    value["outline"] = json!(outline);
+    Ok(value)
+}
+
+/// The fields of a plan that are times in microseconds.
+const TIMES: [&str; 5] = ["expected_at", "begin_at", "latest_start", "begins", "ends"];
+
+fn add_times(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            for name in TIMES {
+                if let Some(micros) = fields.get(name).and_then(Value::as_i64) {
+                    fields.insert(format!("{name}_utc"), words::rfc3339(Timestamp::from_micros(micros)).into());
+                }
+            }
+            fields.values_mut().for_each(add_times);
+        }
+        Value::Array(values) => values.iter_mut().for_each(add_times),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}
+
+/// What was resolved, each kind under one label.
+fn draw_facts(text: &mut String, plan: &Plan, outline: &Outline, width: usize) {
+    let canaries =
+        outline.canaries.iter().map(|canary| ("goes first", format!("{}: {}", canary.wave, sorted(&canary.nodes).join(", "))));
+    let calendar = plan.calendar.iter().flat_map(essentials::calendar);
+    let ends = outline.ends.filter(|_| plan.calendar.is_some()).map(|ends| ("ends about", words::moment(ends)));
+    let digest = ("plan digest", plan.digest.clone());
+    let facts = outline.facts.iter().cloned().chain(canaries).chain(calendar).chain(ends).chain([digest]);
+    let facts: Vec<(&str, String)> = facts.collect();
+    let label_width = facts.iter().map(|(label, _)| label.len()).max().unwrap_or(0);
+    let mut last = "";
+    for (label, fact) in &facts {
+        let shown = if *label == last { "" } else { label };
+        add_wrapped(text, &format!("  {shown:<label_width$}  "), fact, width);
+        last = label;
+    }
+}
+
+/// What the digest stands for, in its own words.
+fn draw_resolved(text: &mut String, plan: &Plan) {
+    text.push_str("\nresolved\n");
+    for fact in &plan.facts {
+        text.line(format!("  {fact}"));
+    }
+    for (pool, nodes) in &plan.nodes {
+        text.line(format!("  nodes of {pool}: {}", names(nodes)));
+    }
 }
 
 fn placed(plan: &Plan) -> Vec<calendar::Planned> {
@@ -69,23 +158,80 @@ fn placed(plan: &Plan) -> Vec<calendar::Planned> {
 }
 
 fn names(nodes: &[String]) -> String {
-    match nodes {
-        [first, .., last] if nodes.len() > NODES_NAMED => format!("{} ({first} … {last})", nodes.len()),
-        _ => nodes.join(", "),
+    match sorted(nodes).as_slice() {
+        [first, .., last] if nodes.len() > NODES_NAMED => format!("{} nodes ({first} … {last})", nodes.len()),
+        few => few.join(", "),
     }
 }
 
-fn draw_steps(text: &mut String, plan: &Plan, requests: bool) {
+fn sorted(nodes: &[String]) -> Vec<String> {
+    let mut nodes = nodes.to_vec();
+    in_natural_order(&mut nodes);
+    nodes
+}
+
+/// What changes something, takes long or needs a person; one line a step.
+fn draw_steps(text: &mut String, plan: &Plan, outline: &Outline, width: Option<usize>) {
+    let is_shown = |step: &PlannedStep| step.class != Effect::Observe || step.is_gate() || step.p50_seconds > MOMENT_SECONDS;
+    let indent = if outline.parts.is_empty() { 2 } else { 4 };
+    let shown: Vec<(usize, String, String)> = plan
+        .steps
+        .iter()
+        .enumerate()
+        .filter(|(_, step)| is_shown(step))
+        .map(|(place, step)| (place, without_digest(&step.summary), remark(step)))
+        .collect();
+    let longest = |of: fn(&(usize, String, String)) -> &str| shown.iter().map(|row| of(row).chars().count()).max().unwrap_or(0);
+    let (summaries, remarks) = (longest(|row| &row.1), longest(|row| &row.2));
+    let room = width.map_or(usize::MAX, |width| width.max(NARROWEST) - indent - remarks - 2);
+    let summary_width = summaries.min(room);
+    let mut parts = outline.parts.iter().peekable();
+    for (place, summary, remark) in &shown {
+        let mut title = None;
+        while let Some(part) = parts.next_if(|part| part.first_step <= *place) {
+            title = Some(&part.title);
+        }
+        if let Some(title) = title {
+            text.line(format!("  {title}"));
+        }
+        let summary = words::one_line(summary, summary_width);
+        text.line(format!("{:indent$}{summary:<summary_width$}  {remark}", "").trim_end());
+    }
+    let hidden = plan.steps.len() - shown.len();
+    if hidden > 0 {
+        text.line(format!("  and {} in between; --requests lists every step", words::count(hidden, "short check")));
+    }
+}
+
+/// What a person should know of a step: that it can't be undone, that they decide, or how long it takes.
+fn remark(step: &PlannedStep) -> String {
+    let class = match step.class {
+        _ if step.is_gate() => Some("approval".to_owned()),
+        Effect::Irreversible | Effect::Once => Some("IRREVERSIBLE".to_owned()),
+        Effect::Observe | Effect::Declare | Effect::Guarded => None,
+    };
+    let time = (step.p50_seconds > MOMENT_SECONDS).then(|| format!("about {}", essentials::rounded(step.p50_seconds)));
+    [class, time].into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
+fn draw_every_step(text: &mut String, plan: &Plan, requests: bool) {
     let number_width = plan.steps.len().to_string().len();
-    let summaries: Vec<String> = plan.steps.iter().map(|step| words::one_line(&step.summary, SUMMARY_WIDTH)).collect();
-    let summary_width = summaries.iter().map(|summary| summary.chars().count()).max().unwrap_or(0);
-    for ((number, step), summary) in (1..).zip(&plan.steps).zip(&summaries) {
+    let summary_width = plan.steps.iter().map(|step| step.summary.chars().count()).max().unwrap_or(0).min(SUMMARY_WIDTH);
+    for (number, step) in (1..).zip(&plan.steps) {
         let class = match step.class {
-            Effect::Irreversible => "NO RETURN",
-            _ if step.is_gate() => "person",
-            Effect::Observe | Effect::Declare | Effect::Guarded | Effect::Once => step.class.as_str(),
+            _ if step.is_gate() => "approval",
+            Effect::Observe => "read-only",
+            Effect::Declare => "idempotent",
+            Effect::Once => "at most once",
+            Effect::Guarded => "conditional",
+            Effect::Irreversible => "IRREVERSIBLE",
         };
-        let line = format!("  {number:>number_width$}  {summary:<summary_width$}  {class:<9}  {}", remark(step));
+        let mut line = format!("  {number:>number_width$}  {:<summary_width$}  {class:<12}", step.summary);
+        if step.p50_seconds > MOMENT_SECONDS {
+            let [p50, p90] = [step.p50_seconds, step.p90_seconds].map(essentials::rounded);
+            // Writing to a string can't fail.
+            let _ = write!(line, "  about {p50} (P90 {p90})");
+        }
         text.line(line.trim_end());
         for request in step.requests.iter().filter(|_| requests) {
             text.line(format!("  {:>number_width$}    {request}", ""));
@@ -93,25 +239,43 @@ fn draw_steps(text: &mut String, plan: &Plan, requests: bool) {
     }
 }
 
-fn remark(step: &PlannedStep) -> String {
-    let gate = step.gate.as_ref().filter(|_| !step.is_gate()).map(|gate| format!("after gate {gate}"));
-    let long = step.p50_seconds > 60;
-    let time = long.then(|| {
-        let (p50, p90) = (Duration::from_secs(step.p50_seconds), Duration::from_secs(step.p90_seconds));
-        format!("about {}, at most {}", words::duration(p50), words::duration(p90))
-    });
-    [gate, time].into_iter().flatten().collect::<Vec<_>>().join("; ")
+/// `ask the cluster to update to 4.17.11 (sha256:…)`, without what nobody compares by eye.
+fn without_digest(summary: &str) -> String {
+    let Some((before, rest)) = summary.split_once(" (sha256:") else { return summary.to_owned() };
+    let after = rest.split_once(')').map_or("", |(_, after)| after);
+    format!("{before}{after}")
 }
 
-fn total(plan: &Plan) -> (Duration, Duration) {
-    let sum = |of: fn(&PlannedStep) -> u64| Duration::from_secs(plan.steps.iter().map(of).sum());
-    (sum(|step| step.p50_seconds), sum(|step| step.p90_seconds))
+/// A temporary change without the way to undo it by hand, which `windlass leftovers` has when it is needed.
+fn without_command(change: &str) -> &str {
+    let ends = ["; by hand", ". To "].iter().filter_map(|mark| change.find(mark)).min();
+    ends.map_or(change, |end| &change[..end])
+}
+
+/// Words behind a mark; later lines stand below the first word.
+fn add_wrapped(text: &mut String, mark: &str, paragraph: &str, width: usize) {
+    let hang = mark.chars().count();
+    let (mut line, mut used) = (mark.to_owned(), hang);
+    for word in paragraph.split_whitespace() {
+        let length = word.chars().count();
+        if used > hang && used + 1 + length > width {
+            text.line(std::mem::replace(&mut line, " ".repeat(hang)));
+            used = hang;
+        }
+        if used > hang {
+            line.push(' ');
+            used += 1;
+        }
+        line.push_str(word);
+        used += length;
+    }
+    text.line(line);
 }
 
 #[cfg(test)]
 mod tests {
     use windlass_activities::windows::{Calendar, Window};
-    use windlass_engine::Timestamp;
+    use windlass_workflows::outline::{Canary, Part};
 
     use super::*;
 
@@ -131,12 +295,12 @@ mod tests {
         let at = |text: &str| Timestamp::from(chrono::DateTime::parse_from_rfc3339(text).expect("a time").to_utc());
         let calendar =
             Calendar::parse("{zone: Europe/Berlin, slots: [{days: [sat], from: '22:00', until: '06:00'}]}").expect("good");
-        let window = Window { begins: at("2026-12-05T21:00:00Z"), ends: at("2026-12-06T05:00:00Z") };
+        let window = Window { begins: at("2026-12-05T21:00:00Z"), ends: at("2026-12-06T05:00:00.000Z") };
         let placement =
             windlass_activities::windows::Placement { begin_at: window.begins, window, latest_start: at("2026-12-06T03:00:00Z") };
         let mut first =
             step("pause pool worker", Effect::Declare, None, 0, Some("PATCH /apis/x/worker merge {\"spec\":{\"paused\":true}}"));
-        first.expected_at = Some(at("2026-12-01T12:00:00Z"));
+        first.expected_at = Some(at("2026-12-01T12:00:00.000Z"));
         Plan {
             workflow: "eus-update".to_owned(),
             cluster: "3874d70b".to_owned(),
@@ -168,9 +332,68 @@ mod tests {
         }
     }
 
+    fn outline() -> Outline {
+        let at = |text: &str| Timestamp::from(chrono::DateTime::parse_from_rfc3339(text).expect("a time").to_utc());
+        let part = |title: &str, first_step| Part { title: title.to_owned(), first_step };
+        Outline {
+            cluster_name: Some("harbour-k8l84".to_owned()),
+            from: Some("4.16.21".to_owned()),
+            updates: vec!["4.17.11".to_owned()],
+            nodes_rebooted: 62,
+            approvals: 1,
+            p50_seconds: 81 * 60,
+            p90_seconds: 243 * 60,
+            ends: Some(at("2026-12-06T00:21:00Z")),
+            canaries: vec![Canary { wave: "canary".to_owned(), nodes: vec!["worker-0".to_owned()] }],
+            facts: vec![
+                ("releases", "4.16.21, then 4.17.11".to_owned()),
+                ("pools", "master: 3 nodes, 1 at a time".to_owned()),
+                ("pools", "worker: 59 nodes, 10% at a time".to_owned()),
+            ],
+            parts: vec![part("prepare", 0), part("control plane to 4.17.11", 1), part("pool worker", 2)],
+        }
+    }
+
     #[test]
     fn a_plan_shows_what_is_approved() {
-        insta::assert_snapshot!("plan", text(&plan()));
-        insta::assert_snapshot!("plan_with_requests", text_with_requests(&plan()));
+        let (plan, outline) = (plan(), outline());
+        let narrow = Layout { width: Some(80), ..Layout::default() };
+        insta::assert_snapshot!("plan", text(&plan, &outline, narrow));
+        let full = Layout { in_full: true, requests: true, ..Layout::default() };
+        insta::assert_snapshot!("plan_with_requests", text(&plan, &outline, full));
+    }
+
+    /// Catches: a step takes two lines on a terminal, class and time wrapped under it.
+    #[test]
+    fn every_step_has_one_line_on_a_terminal() {
+        let mut plan = plan();
+        let long = "wait until every node of pool workerpool-with-a-long-name is updated and back on the cluster";
+        plan.steps.push(step(long, Effect::Observe, None, 600, None));
+        for width in [60, 80, 120] {
+            let text = text(&plan, &outline(), Layout { width: Some(width), ..Layout::default() });
+            let steps = text.split("\nsteps\n").nth(1).and_then(|rest| rest.split("\n\n").next()).expect("there are steps");
+            assert!(steps.contains("about 10 h"), "{steps}");
+            assert!(steps.lines().all(|line| line.chars().count() <= width), "{width}: {steps}");
+        }
+    }
+
+    /// Catches: the advice to unpause pools that the open run has paused.
+    #[test]
+    fn what_an_open_run_causes_is_not_to_be_fixed_by_hand() {
+        let run = RunId::from_bytes([0x8a; 16]);
+        let text = text(&plan(), &outline(), Layout { open_run: Some(run), ..Layout::default() });
+        assert!(text.contains("blocks: 1 check fails while run 8a8a8a8a is open") && !text.contains("degraded"), "{text}");
+    }
+
+    #[test]
+    fn programs_read_times_in_both_forms() {
+        let value = value(&plan(), &outline()).expect("it is JSON");
+        let step = &value["steps"][0];
+        assert_eq!(
+            (&step["expected_at"], &step["expected_at_utc"]),
+            (&json!(1_796_126_400_000_000_i64), &json!("2026-12-01T12:00:00.000Z"))
+        );
+        assert_eq!(value["placements"][0]["placement"]["window"]["ends_utc"], "2026-12-06T05:00:00.000Z");
+        assert_eq!((&value["outline"]["nodes_rebooted"], &value["digest"]), (&json!(62), &json!("0123456789abcdef")));
     }
 }

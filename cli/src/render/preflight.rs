@@ -1,4 +1,4 @@
-//! A preflight, for people: each check with its evidence, then what the drains will meet.
+//! A preflight, for people: what blocks or warns with its evidence, how many checks passed, then what the drains will meet.
 
 use std::time::Duration;
 
@@ -9,32 +9,47 @@ use crate::words::{self, Lines as _};
 
 /// Where nothing says how wide the reader's screen is.
 const WIDTH: usize = 110;
-/// Below the title, past number and verdict.
-const INDENT: usize = 15;
+/// Below the head of a check.
+const INDENT: usize = 7;
 /// A screen narrower than this is written past its edge.
 const NARROWEST: usize = 40;
 
-/// The checks by number, the drains that have trouble, and what it comes to.
-pub(crate) fn text(report: &PreflightReport, width: Option<usize>) -> String {
+/// What keeps the run from starting first, then what a person should know. What passes is only counted unless all is asked for.
+pub(crate) fn text(report: &PreflightReport, width: Option<usize>, verbose: bool) -> String {
     let width = width.unwrap_or(WIDTH).max(NARROWEST);
     let mut text = String::new();
-    for check in &report.checks {
-        add_check(&mut text, check, width);
+    for verdict in [CheckVerdict::Block, CheckVerdict::Warn, CheckVerdict::NotChecked] {
+        for check in report.checks.iter().filter(|check| check.verdict == verdict) {
+            add_check(&mut text, check, width);
+        }
     }
+    let passed: Vec<&Check> = report.checks.iter().filter(|check| check.verdict == CheckVerdict::Pass).collect();
+    if verbose {
+        passed.iter().for_each(|check| add_passed(&mut text, check, width));
+    }
+    add_count(&mut text, passed.len(), report.checks.len(), verbose);
     add_drains(&mut text, &report.drains, width);
-    let [pass, warn, block] = [CheckVerdict::Pass, CheckVerdict::Warn, CheckVerdict::Block]
-        .map(|verdict| report.checks.iter().filter(|check| check.verdict == verdict).count());
-    text.line(format!("\n{}: {pass} pass, {warn} warn, {block} block", words::count(report.checks.len(), "check")));
     text
 }
 
+fn add_count(text: &mut String, passed: usize, all: usize, verbose: bool) {
+    if verbose && passed > 0 {
+        text.line("");
+    }
+    let hint = if verbose || passed == 0 { "" } else { "; -v shows them" };
+    let of = if passed == all { String::new() } else { format!(" of {all}") };
+    text.line(format!("{passed}{of} {} passed{hint}", if all == 1 { "check" } else { "checks" }));
+}
+
+/// A check with what was seen, and what to do.
 fn add_check(text: &mut String, check: &Check, width: usize) {
     let verdict = match check.verdict {
         CheckVerdict::Pass => "pass",
+        CheckVerdict::NotChecked => "NOT CHECKED",
         CheckVerdict::Warn => "WARN",
         CheckVerdict::Block => "BLOCK",
     };
-    text.line(format!("{:<4}  {verdict:<5}    {} ({})", check.number, check.title, check.id));
+    text.line([verdict, &check.number, &check.id].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("  "));
     for evidence in &check.evidence {
         add_evidence(text, evidence, width);
     }
@@ -43,6 +58,14 @@ fn add_check(text: &mut String, check: &Check, width: usize) {
     } else if let Some(remedy) = &check.remedy {
         add_wrapped(text, remedy, "next: ", width);
     }
+    text.line("");
+}
+
+/// A check that passed, in one line as long as the screen has room.
+fn add_passed(text: &mut String, check: &Check, width: usize) {
+    let evidence = if check.evidence.is_empty() { String::new() } else { format!(" ({})", check.evidence.join("; ")) };
+    let mark = format!("pass   {:<4} ", check.number);
+    text.push_str(&wrapped(&format!("{}{evidence}", check.title), 0, &mark, width));
 }
 
 /// A paragraph, and the rows of a table if some follow, which are kept as they are.
@@ -54,10 +77,15 @@ fn add_evidence(text: &mut String, evidence: &str, width: usize) {
     }
 }
 
-/// Words of a paragraph under each other, the first line behind a mark.
 fn add_wrapped(text: &mut String, paragraph: &str, mark: &str, width: usize) {
-    let hang = INDENT + mark.chars().count();
-    let mut line = format!("{:INDENT$}{mark}", "");
+    text.push_str(&wrapped(paragraph, INDENT, mark, width));
+}
+
+/// Words of a paragraph under each other, the first line behind a mark.
+fn wrapped(paragraph: &str, indent: usize, mark: &str, width: usize) -> String {
+    let hang = indent + mark.chars().count();
+    let mut text = String::new();
+    let mut line = format!("{:indent$}{mark}", "");
     let mut used = hang;
     for word in paragraph.split_whitespace() {
         let length = word.chars().count();
@@ -73,6 +101,7 @@ fn add_wrapped(text: &mut String, paragraph: &str, mark: &str, width: usize) {
         used += length;
     }
     text.line(line);
+    text
 }
 
 /// One row a pod that a drain has trouble with; `!` where it waits until a person does something.
@@ -84,7 +113,7 @@ fn add_drains(text: &mut String, drains: &[PredictedDrain], width: usize) {
     let longest = Duration::from_secs(drains.iter().map(|drain| drain.seconds).max().unwrap_or(0));
     let easy = drains.len() - troubled.len();
     text.line(format!(
-        "\ndrains: {easy} of {} without trouble, the longest takes about {}",
+        "\ndrains: {easy} of {} without problems, the slowest takes about {}",
         words::count(drains.len(), "node"),
         words::duration(longest)
     ));
@@ -96,8 +125,7 @@ fn add_drains(text: &mut String, drains: &[PredictedDrain], width: usize) {
     let widest = |lengths: &mut dyn Iterator<Item = usize>, title: &str| lengths.max().unwrap_or(0).max(title.len());
     let nodes = widest(&mut rows().map(|(node, _)| node.chars().count()), "NODE");
     let pods = widest(&mut rows().map(|(_, blocker)| pod(blocker).chars().count()), "POD");
-    let budgets =
-        widest(&mut rows().map(|(_, blocker)| blocker.budget.as_ref().map_or(0, |name| name.chars().count())), "BUDGET");
+    let budgets = widest(&mut rows().map(|(_, blocker)| blocker.budget.as_ref().map_or(0, |name| name.chars().count())), "PDB");
     let mut add = |mark: &str, node: &str, pod: &str, budget: &str, why: &str| {
         let row = format!("{mark:<1} {node:<nodes$}  {pod:<pods$}  {budget:<budgets$}  ");
         if row.chars().count() + why.chars().count() > width {
@@ -107,7 +135,7 @@ fn add_drains(text: &mut String, drains: &[PredictedDrain], width: usize) {
             text.line(row + why);
         }
     };
-    add("", "NODE", "POD", "BUDGET", "WHY");
+    add("", "NODE", "POD", "PDB", "WHY");
     for (node, blocker) in rows() {
         let mark = if blocker.for_ever { "!" } else { "" };
         add(mark, node, &pod(blocker), blocker.budget.as_deref().unwrap_or("-"), &blocker.cause.to_string());
@@ -116,6 +144,6 @@ fn add_drains(text: &mut String, drains: &[PredictedDrain], width: usize) {
         text.line(format!("  {}: {} more", drain.node, drain.more));
     }
     if troubled.iter().any(|drain| drain.never_ends()) {
-        text.line("! the drain waits until a person does something");
+        text.line("! this drain is stuck until someone fixes the cause");
     }
 }

@@ -194,37 +194,37 @@ impl Rehearsal {
         }
         text.push('\n');
         if self.is_update {
-            text.line(format!("updates asked for: {}", self.updates_asked_for.join(", then ")));
+            text.line(format!("updates requested: {}", self.updates_asked_for.join(", then ")));
         }
         text.push_str(&self.verdict());
         let dir = self.journal.display();
         text.line(format!("journal: {} at {dir}", words::count(usize::try_from(self.events).unwrap_or(usize::MAX), "event")));
-        text.line(format!("  windlass --journal {dir} history {}", self.run));
+        text.line(format!("  windlass --journal {dir} history"));
         text
     }
 
     fn verdict(&self) -> String {
         let mut text = String::new();
         for violation in &self.violations {
-            text.line(format!("BROKEN: {violation}"));
+            text.line(format!("FAILED: {violation}"));
         }
         for held in &self.still_held {
-            text.line(format!("still held: {held}"));
+            text.line(format!("not reverted: {held}"));
         }
         if self.violations.is_empty() {
             text.push_str(match self.state {
                 RunStatus::Completed if self.reboots_all => {
-                    "kept: the network migrated, each node rebooted once to be prepared and once to take it, nothing left over, all that was paused given back\n"
+                    "Verified: network migrated, two reboots per node (prepare, switch), nothing left over, everything unpaused\n"
                 }
                 RunStatus::Completed if !self.is_update => {
-                    "kept: both databases whole, with the members that NODE_IPS names; no server taken out twice; every client told\n"
+                    "Verified: both databases healthy, members match NODE_IPS, no server removed twice, every client updated\n"
                 }
                 RunStatus::Completed => {
-                    "kept: each update asked for once, no node rebooted more than needed, no budget broken, all that was paused given back\n"
+                    "Verified: each update requested once, no extra reboots, no PDB violated, everything unpaused\n"
                 }
-                RunStatus::Failed | RunStatus::Cancelled if self.still_held.is_empty() => "kept: all that was paused was given back\n",
-                RunStatus::Failed | RunStatus::Cancelled => "kept: what is not given back is named above\n",
-                RunStatus::Running | RunStatus::Waiting | RunStatus::Parked => "not over yet\n",
+                RunStatus::Failed | RunStatus::Cancelled if self.still_held.is_empty() => "All temporary changes were reverted\n",
+                RunStatus::Failed | RunStatus::Cancelled => "All other temporary changes were reverted\n",
+                RunStatus::Running | RunStatus::Waiting | RunStatus::Parked => "Stopped before the end\n",
             });
         }
         text

@@ -27,7 +27,8 @@ impl Schedule {
     /// Reads it off the history.
     pub(crate) fn of(view: &RunView) -> Self {
         let input = view.state.input.to_value();
-        let calendar = serde_json::from_value(input["terms"]["windows"].clone()).ok();
+        let places = ["/terms/windows", "/windows", "/migration/windows"];
+        let calendar = places.iter().find_map(|place| serde_json::from_value(input.pointer(place)?.clone()).ok());
         let ended = view.state.ended.is_some();
         let open = view.state.open.values();
         let waits = open.into_iter().any(|open| matches!(open, OpenCommand::Signal { signal } if signal == WINDOW_SIGNAL));
@@ -41,7 +42,7 @@ impl Schedule {
         let (asked, found) = self.awaited.as_ref()?;
         let (begins, latest) = (asked.calendar.local_text(found.begin_at), asked.calendar.local_text(found.latest_start));
         let needs = words::duration(std::time::Duration::from_secs(asked.need_seconds));
-        Some(format!("to {} ({needs} at most): goes on at {begins}, latest safe start {latest}", asked.step))
+        Some(format!("to {} ({needs} at most): continues at {begins}, latest safe start {latest}", asked.step))
     }
 
     fn planned(&self) -> Vec<calendar::Planned> {

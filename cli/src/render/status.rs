@@ -6,12 +6,15 @@ use serde_json::{Value, json};
 use windlass_engine::journal::LockOwner;
 use windlass_engine::view::{Decision, GateView, RunStatus, RunView, StepKind, StepState, StepView};
 use windlass_engine::{Progress, Registry, RunEnd, Timestamp};
-use windlass_workflows::WINDOW_SIGNAL;
+use windlass_workflows::PlannedStep;
 
+use crate::render::cause::{Outlook, Situation, rough};
 use crate::render::list::{Row, ago};
 use crate::render::mirror::MirrorStanding;
+use crate::render::result::result;
 use crate::render::schedule::Schedule;
-use crate::render::{logbook, options, parked};
+use crate::render::wrap::wrap;
+use crate::render::{change, logbook, options, parked, rollout};
 use crate::ui::Ui;
 use crate::words::{self, Lines as _};
 
@@ -21,12 +24,17 @@ pub(crate) struct Standing<'a> {
     pub(crate) worker: Option<&'a LockOwner>,
     /// What the attempts in flight last said.
     pub(crate) progress: &'a [Progress],
+    /// What the plan expects of the steps.
+    pub(crate) planned: &'a [PlannedStep],
     /// What this binary knows of activities.
     pub(crate) registry: &'a Registry,
     /// The second place for the records, if there is one.
     pub(crate) mirror: Option<&'a MirrorStanding>,
     pub(crate) now: Timestamp,
 }
+
+/// Where the values of the first lines begin.
+const HEAD: usize = 13;
 
 /// A run for programs; a public contract.
 #[derive(Serialize)]
@@ -95,9 +103,12 @@ impl Standing<'_> {
             StepKind::Gate { name } => ("gate", name.clone()),
         };
         let mut object = json!({"what": what, "name": name, "number": step.command.0, "step": step.summary, "since": words::rfc3339(step.started_at)});
-        if let Some(progress) = self.said_of(step) {
+        if let Some(progress) = self.situation().progress_of(step) {
             object["why"] = json!(progress.text);
             object["why_since"] = json!(words::rfc3339(progress.at));
+            if let Some(details) = &progress.details {
+                object["report"] = details.to_value();
+            }
         }
         if step.attempts > 0 {
             object["attempt"] = json!(step.attempts);
@@ -114,39 +125,37 @@ impl Standing<'_> {
         object
     }
 
-    fn said_of(&self, step: &StepView) -> Option<&Progress> {
-        self.progress.iter().find(|progress| progress.command == step.command)
+    /// What holds the run up is read off this.
+    pub(crate) fn situation(&self) -> Situation<'_> {
+        Situation { view: self.view, progress: self.progress, planned: self.planned, now: self.now }
     }
 
-    /// The run for people.
+    /// The run for people; no line is wider than a terminal.
     pub(crate) fn text(&self, ui: &Ui) -> String {
         let bold = ui.on_out(Style::new().bold());
-        let mut text = self.head();
+        let width = ui.out_width().unwrap_or(usize::MAX);
+        let mut text: String = wrap(&self.head(), width, HEAD).into_iter().map(|line| line + "\n").collect();
         let mut section = |title: &str, lines: Vec<String>| {
             if lines.is_empty() {
                 return;
             }
             text.line(format!("\n{}", bold.apply_to(title)));
             for line in lines {
-                text.line(format!("  {line}"));
+                wrap(&format!("  {line}"), width, 2).into_iter().for_each(|line| text.line(line));
             }
         };
-        section(
-            "now",
-            self.view
-                .current()
-                .filter(|s| is_shown(s) && !matches!(s.kind, StepKind::Gate { .. }))
-                .flat_map(|s| self.step(s))
-                .collect(),
-        );
+        section("now", self.under_way(width));
         section("gates", self.gates());
         let schedule = Schedule::of(self.view);
         section("windows", schedule.windows(self.now));
-        section("deadlines", schedule.deadlines(self.now));
-        section("held, to be given back", self.held());
+        let mut deadlines = schedule.deadlines(self.now);
+        deadlines.extend(self.situation().next_check());
+        section("deadlines", deadlines);
+        section("temporary changes (will be reverted)", self.held());
         if self.view.state.stands_still() {
             section(if self.view.state.parked.is_some() { "parked" } else { "paused" }, parked::explain(&self.view.state));
-            section("next", options::of_run(self));
+            let lines = options::of_run(self).into_iter().flat_map(|line| options::lay_out(&line, width.saturating_sub(2)));
+            section("next", lines.collect());
         }
         text
     }
@@ -172,23 +181,40 @@ impl Standing<'_> {
         }
         let done = self.view.steps_done();
         let open = self.view.steps.len() - done;
-        rows.push(("steps", format!("{done} done, {open} under way")));
+        let outlook = match self.situation().outlook() {
+            // The time without a worker is nobody's delay.
+            Outlook::Left(_) | Outlook::Overdue(_) if self.worker.is_none() => String::new(),
+            Outlook::Unknown => String::new(),
+            Outlook::Left(left) => format!("; about {} left", rough(left)),
+            Outlook::Overdue(late) => format!("; overdue by {}", rough(late)),
+        };
+        rows.push(("steps", format!("{done} done, {open} in progress{outlook}")));
         if let Some(end) = &state.ended {
             match end {
-                RunEnd::Completed(output) => rows.push(("result", words::one_line(output.as_str(), 200))),
+                RunEnd::Completed(output) => rows.extend(result(output).map(|result| ("result", result))),
                 RunEnd::Failed(error) | RunEnd::Cancelled(error) => rows.push(("error", error.clone())),
             }
         }
         let mut text = String::new();
         for (name, value) in rows {
-            text.line(format!("{name:<12} {value}"));
+            text.line(format!("{name:<width$}{value}", width = HEAD));
         }
         text
     }
 
     fn state_in_words(&self, status: RunStatus) -> String {
         let paused = self.view.state.paused.as_ref().map(|pause| format!(", paused by {}: {}", pause.by, pause.reason));
-        let status_text = format!("{status}{}", paused.unwrap_or_default());
+        let word = match status {
+            RunStatus::Running if self.worker.is_none() => "interrupted",
+            RunStatus::Waiting if self.view.open_gates().next().is_some() => "waiting for approval",
+            RunStatus::Running
+            | RunStatus::Waiting
+            | RunStatus::Parked
+            | RunStatus::Completed
+            | RunStatus::Failed
+            | RunStatus::Cancelled => status.as_str(),
+        };
+        let status_text = format!("{word}{}", paused.unwrap_or_default());
         match &self.view.cancel {
             Some(cancel) if !status.is_end() => {
                 let why = cancel.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
@@ -201,44 +227,46 @@ impl Standing<'_> {
     fn driver(&self) -> String {
         match self.worker {
             Some(owner) => format!("pid {} on {}", owner.pid, owner.host),
-            None if self.view.state.paused.is_some() => "nobody".to_owned(),
-            None => format!("nobody; `windlass resume {}` goes on from here", self.view.state.run),
+            None if self.view.state.paused.is_some() => "not running".to_owned(),
+            None => format!("not running; continue with `windlass resume {:#}`", self.view.state.run),
         }
     }
 
-    /// A step that is not over: what it is, since when, and why not yet.
-    pub(crate) fn step(&self, step: &StepView) -> Vec<String> {
-        let mut lines = self.step_itself(step);
-        lines.extend(self.reasons(step).into_iter().map(|line| format!("  {line}")));
+    /// What is done, what holds it up first.
+    fn under_way(&self, width: usize) -> Vec<String> {
+        let situation = self.situation();
+        let mut lines: Vec<String> = situation.headline().into_iter().collect();
+        lines.extend(situation.cause().and_then(|cause| cause.look).map(|look| format!("  {look}")));
+        lines.extend(self.evidence(width));
         lines
     }
 
-    /// Why a step is not over, as its attempt last reported: one reason a line, the gravest first.
-    pub(crate) fn reasons(&self, step: &StepView) -> Vec<String> {
-        let Some(progress) = self.said_of(step) else { return Vec::new() };
-        let since = if self.worker.is_some() { "since" } else { "last seen" };
-        let reasons = progress.text.lines().map(|line| line.trim_end_matches(';').to_owned());
-        reasons.chain([format!("({since} {})", ago(progress.at, self.now))]).collect()
+    /// Everything that is known besides the headline: findings, the nodes that roll out, and the steps themselves.
+    pub(crate) fn evidence(&self, width: usize) -> Vec<String> {
+        let situation = self.situation();
+        let mut lines = situation.others();
+        for pool in situation.rollouts() {
+            lines.extend(rollout::table(&pool, self.now, Some(width.saturating_sub(2)), usize::MAX));
+        }
+        let steps = situation.steps().into_iter().filter(|step| !matches!(step.kind, StepKind::Gate { .. }));
+        lines.extend(steps.flat_map(|step| self.step(step)));
+        lines
     }
 
-    /// A step that is not over, without the reasons.
-    pub(crate) fn step_itself(&self, step: &StepView) -> Vec<String> {
+    /// A step that is not over.
+    pub(crate) fn step(&self, step: &StepView) -> Vec<String> {
         let attempt = if step.attempts > 1 { format!(", attempt {}", step.attempts) } else { String::new() };
         let mut lines = vec![match &step.kind {
-            StepKind::Timer { due_at } => format!(
-                "{} {}, until {}, {}",
-                step.command,
-                step.summary,
-                words::moment(*due_at),
-                if *due_at > self.now { format!("in {}", words::duration(due_at.since(self.now))) } else { "due".to_owned() }
-            ),
+            StepKind::Timer { due_at } => {
+                format!("{} {}, until {}, {}", step.command, step.summary, words::moment(*due_at), self.situation().pace(step))
+            }
             StepKind::Activity { .. } | StepKind::Signal { .. } | StepKind::Gate { .. } => {
                 format!(
                     "{} {}, since {} ({}{attempt})",
                     step.command,
                     step.summary,
                     words::moment(step.started_at),
-                    words::duration(self.now.since(step.started_at))
+                    self.situation().pace(step)
                 )
             }
         }];
@@ -246,7 +274,7 @@ impl Standing<'_> {
             StepState::RetryDue { due_at } if !self.view.state.stands_still() => {
                 lines.push(format!("  next attempt at {}", words::moment(due_at)));
             }
-            StepState::InDoubt => lines.push("  in doubt: an attempt began and its end is unknown".to_owned()),
+            StepState::InDoubt => lines.push("  interrupted: it may or may not have taken effect".to_owned()),
             StepState::RetryDue { .. }
             | StepState::Running
             | StepState::Waiting
@@ -256,7 +284,7 @@ impl Standing<'_> {
             | StepState::GivenUp => {}
         }
         if let Some(limit) = step.timeout {
-            lines.push(format!("  each attempt may take {}", words::duration(limit)));
+            lines.push(format!("  timeout of each attempt: {}", words::duration(limit)));
         }
         if let Some(error) = &step.error {
             lines.push(format!("  last error: {error}"));
@@ -272,7 +300,7 @@ impl Standing<'_> {
                 (None, Some(opened)) => {
                     lines.push(format!("{}: open since {} ({})", gate.name, words::moment(opened), ago(opened, self.now)));
                     lines.extend(gate.text.lines().map(|line| format!("  {line}")));
-                    lines.push(format!("  windlass approve {run} {} --digest {} --reason '…'", gate.name, gate.digest()));
+                    lines.push(format!("  windlass approve {run:#} {} --digest {} --reason '…'", gate.name, gate.digest()));
                 }
                 (Some(decision), _) => lines.push(decided(gate, decision)),
                 (None, None) => {}
@@ -282,10 +310,14 @@ impl Standing<'_> {
     }
 
     fn held(&self) -> Vec<String> {
-        let line = |(key, change): (&String, &windlass_engine::HeldChange)| {
-            format!("{key}{}, since {}: {}", words::was(&change.prior), words::moment(change.since), change.text)
+        let is_over = self.view.state.ended.is_some();
+        let lines = |held: &windlass_engine::HeldChange| {
+            let since = format!("{}, since {}", change::what(held), words::moment(held.since));
+            // An open run reverts it; by hand that would only be in its way.
+            let way_back = change::with_way_back(held).into_iter().skip(1).filter(move |_| is_over);
+            std::iter::once(since).chain(way_back).collect::<Vec<_>>()
         };
-        self.view.state.held.iter().map(line).collect()
+        self.view.state.held.values().flat_map(lines).collect()
     }
 }
 
@@ -295,11 +327,6 @@ pub(crate) fn decided(gate: &GateView, decision: &Decision) -> String {
     let why = decision.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
     let bound = logbook::bound_to(decision.seen.as_deref(), decision.plan.as_deref());
     format!("{}: {verb} by {} at {}{bound}{why}", gate.name, decision.by, words::moment(decision.at))
-}
-
-/// Whether a person needs to see what is waited for: a word that overrules a window is only listened for.
-pub(crate) fn is_shown(step: &StepView) -> bool {
-    !matches!(&step.kind, StepKind::Signal { name } if name == WINDOW_SIGNAL)
 }
 
 fn gate_object(gate: &GateView) -> Value {

@@ -2,8 +2,9 @@
 
 #![allow(dead_code, reason = "each test file uses its own part")]
 
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -64,6 +65,23 @@ impl Place {
         let output = self.command(args).output().expect("the binary runs");
         let text = |bytes: &[u8]| self.redacted(&String::from_utf8_lossy(bytes));
         Said { out: text(&output.stdout), err: text(&output.stderr), code: output.status.code().unwrap_or(-1) }
+    }
+
+    /// Runs it on a terminal of its own, where these lines are typed. Everything that is shown comes back as `out`.
+    pub(crate) fn on_terminal(&self, args: &[&str], typed: &str) -> Said {
+        let plain = self.command(args);
+        let words = std::iter::once(plain.get_program()).chain(plain.get_args());
+        let line: Vec<String> = words.map(|word| format!("'{}'", word.to_string_lossy())).collect();
+        let mut terminal = Command::new("script");
+        terminal.args(["--quiet", "--return", "--command", &line.join(" "), "/dev/null"]).env_clear();
+        terminal.envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        let mut child = terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("util-linux has `script`");
+        let mut keyboard = child.stdin.take().expect("it is piped");
+        keyboard.write_all(typed.as_bytes()).expect("it reads");
+        let output = child.wait_with_output().expect("it ends");
+        drop(keyboard);
+        let out = self.redacted(&String::from_utf8_lossy(&output.stdout).replace('\r', ""));
+        Said { out, err: String::new(), code: output.status.code().unwrap_or(-1) }
     }
 
     fn redacted(&self, text: &str) -> String {
@@ -196,7 +214,7 @@ fn eventful() -> Vec<(i64, Event)> {
     };
     let retry = Event::ActivityRetryScheduled { command: CommandId(1), attempt: 1, error: conflict(), due_at: at(12) };
     let doubt =
-        Event::ActivityInDoubt { command: CommandId(2), attempt: 1, reason: "the worker that began it is gone".to_owned() };
+        Event::ActivityInDoubt { command: CommandId(2), attempt: 1, reason: "the worker stopped during the attempt".to_owned() };
     let probed = Event::ActivityProbed {
         command: CommandId(2),
         attempt: 1,

@@ -16,7 +16,7 @@ pub enum ImportError {
     #[error("the history is empty")]
     Empty,
     /// The records are not the history of one run from its start.
-    #[error("run {run}, event {seq}: {detail}")]
+    #[error("run {run:#}, event {seq}: {detail}")]
     NoHistory {
         /// The run of the first record.
         run: RunId,
@@ -26,7 +26,7 @@ pub enum ImportError {
         detail: String,
     },
     /// The journal has that run, and something else happened in it.
-    #[error("run {run} is in this journal already, and its event {seq} is another one")]
+    #[error("run {run:#} is already in this journal, with a different event {seq}")]
     Differs {
         /// Which run.
         run: RunId,
@@ -60,16 +60,16 @@ fn check(records: &[Record]) -> Result<RunId, ImportError> {
     let mut ended = false;
     for (seq, record) in (1..).zip(records) {
         if record.run != run {
-            return wrong(seq, format!("it belongs to run {}", record.run));
+            return wrong(seq, format!("it belongs to run {:#}", record.run));
         }
         if record.seq != seq {
-            return wrong(seq, format!("event {} stands in its place", record.seq));
+            return wrong(seq, format!("found event {} instead", record.seq));
         }
         if (seq == 1) != matches!(record.event, Event::RunStarted { .. }) {
-            return wrong(seq, "a history begins with RunStarted and has it only once".to_owned());
+            return wrong(seq, "a history starts with RunStarted and has only one".to_owned());
         }
         if ended {
-            return wrong(seq, "the run had ended before".to_owned());
+            return wrong(seq, "the run had already ended".to_owned());
         }
         ended = record.event.ends_run();
     }

@@ -67,10 +67,10 @@ pub enum ReadError {
     #[error("it can't be read: {0}")]
     Io(#[from] io::Error),
     /// It is something else.
-    #[error("it is no exported history: {0}")]
+    #[error("not an exported history: {0}")]
     Foreign(String),
     /// A newer windlass wrote it.
-    #[error("it has format {found}, this windlass reads formats up to {known}")]
+    #[error("it has format {found}; this windlass supports formats up to {known}")]
     NewerFormat {
         /// The file's.
         found: u32,
@@ -78,7 +78,7 @@ pub enum ReadError {
         known: u32,
     },
     /// An event that this build does not know; nothing is wrong with it.
-    #[error("event {seq} is an event {name:?}, which this windlass does not know; a newer one wrote it")]
+    #[error("event {seq} is an event {name:?}, which this windlass does not know; a newer version wrote it")]
     UnknownEvent {
         /// Its place.
         seq: u64,
@@ -106,7 +106,7 @@ pub fn read(source: &mut dyn BufRead, each: &mut dyn FnMut(Record)) -> Result<Ar
     }
     let header: AnyHeader = serde_json::from_slice(&lines.line).map_err(|e| foreign(&e))?;
     if header.windlass != KIND {
-        return Err(foreign(&format!("it says that it is a {:?}", header.windlass)));
+        return Err(foreign(&format!("its header says {:?}", header.windlass)));
     }
     let AnyHeader { format, build, run, .. } = header;
     let archive = Archive {
@@ -189,22 +189,22 @@ fn depth(text: &[u8]) -> usize {
 }
 
 fn parse<'a, T: Deserialize<'a>>(part: Part, line: &'a [u8]) -> Result<T, ReadError> {
-    serde_json::from_slice(line).or_else(|error| wrong(part, format!("is not as it was written: {error}")))
+    serde_json::from_slice(line).or_else(|error| wrong(part, format!("is malformed: {error}")))
 }
 
 /// The place that an event says it has must be the next one.
 fn check_place(seq: u64, expected: u64) -> Result<(), ReadError> {
     match seq {
         _ if seq == expected => Ok(()),
-        _ if seq > expected => wrong(Part::Event(expected), format!("is missing: event {seq} stands in its place")),
-        _ => wrong(Part::Event(seq), format!("stands there a second time, in the place of event {expected}")),
+        _ if seq > expected => wrong(Part::Event(expected), format!("is missing: found event {seq} instead")),
+        _ => wrong(Part::Event(seq), format!("appears a second time, where event {expected} should be")),
     }
 }
 
 fn decode(seq: u64, text: &str) -> Result<Event, ReadError> {
     decode_event(text.as_bytes(), EVENTS_IN).or_else(|failure| match failure {
         DecodeFailure::Unknown(name) => Err(ReadError::UnknownEvent { seq, name }),
-        DecodeFailure::Malformed(detail) => wrong(Part::Event(seq), format!("is no event: {detail}")),
+        DecodeFailure::Malformed(detail) => wrong(Part::Event(seq), format!("is not a valid event: {detail}")),
     })
 }
 
@@ -238,7 +238,7 @@ impl Linked<'_> {
         loop {
             let next = Part::Event(self.archive.events + 1);
             if !lines.next(next)? {
-                return wrong(Part::Trailer, format!("is missing: the file is cut off behind event {}", self.archive.events));
+                return wrong(Part::Trailer, format!("is missing: the file is cut off after event {}", self.archive.events));
             }
             if lines.line.starts_with(TRAILER_BEGINS) {
                 self.close(&mut lines.line, header.key)?;
@@ -257,7 +257,7 @@ impl Linked<'_> {
         match link {
             Some(link) if self.chain.add(body) == link => Ok(()),
             Some(_) => wrong(part, "was changed, or belongs to another export: its link does not match"),
-            None => wrong(part, "does not end in its link"),
+            None => wrong(part, "has no link"),
         }
     }
 
@@ -291,7 +291,7 @@ impl Linked<'_> {
         let header = entry.frame_header(self.archive.run, payload.len());
         match header.map(|header| header.hash_with(payload)) {
             Some(Ok(hash)) if Digest(hash) == entry.hash => Ok(()),
-            Some(_) | None => wrong(Part::Event(entry.seq), "was changed: it is not the record whose hash it says"),
+            Some(_) | None => wrong(Part::Event(entry.seq), "was changed: its hash does not match"),
         }
     }
 
@@ -300,10 +300,10 @@ impl Linked<'_> {
         let part = Part::Event(entry.seq);
         match self.before {
             Some((global, _)) if entry.global <= global => {
-                wrong(part, format!("was record {} of the journal, behind record {global}", entry.global))
+                wrong(part, format!("is out of order: it was record {}, after record {global}", entry.global))
             }
             Some((global, hash)) if entry.global == global + 1 && entry.prev != hash => {
-                wrong(part, "does not follow on the event before: the hash that it has of it is another")
+                wrong(part, "does not follow the previous event: the hashes differ")
             }
             Some(_) | None => Ok(()),
         }
@@ -315,15 +315,15 @@ impl Linked<'_> {
         let trailer: Trailer = parse(Part::Trailer, line)?;
         let there = self.archive.events;
         if trailer.events > there {
-            return wrong(Part::Event(there + 1), format!("is missing: there were {} events", trailer.events));
+            return wrong(Part::Event(there + 1), format!("is missing: the export had {} events", trailer.events));
         }
         if trailer.events < there {
-            return wrong(Part::Event(trailer.events + 1), format!("was added: there were {} events", trailer.events));
+            return wrong(Part::Event(trailer.events + 1), format!("was added: the export had {} events", trailer.events));
         }
         self.follow(Part::Trailer, line, claimed)?;
-        let Some(signature) = signature else { return wrong(Part::Trailer, "does not end in a signature") };
+        let Some(signature) = signature else { return wrong(Part::Trailer, "has no signature") };
         if !signed_by(&key, &self.chain.signed(), &signature) {
-            return wrong(Part::Trailer, format!("is not signed by {key}: something before it was changed, or its signature"));
+            return wrong(Part::Trailer, format!("is not signed by {key}: the signature or something before it was changed"));
         }
         self.archive.damage = trailer.damage;
         self.archive.signer = Some(key);

@@ -13,7 +13,7 @@ use crate::event::Event;
 const SHORTEST_LEARNED: usize = 6;
 
 /// Why an event can't be redacted.
-const STUCK: &str = "a value stands where it can't be replaced without making it something else than an event";
+const STUCK: &str = "replacing the value would make the event invalid";
 
 /// Finds and replaces what must not be shown: values that were named, and whatever looks like a secret.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ impl Redactor {
     /// Redacts these values, and everything that looks like a secret.
     pub fn new(named: &[String]) -> Result<Self, ExportError> {
         if named.iter().any(String::is_empty) {
-            return Err(ExportError::Redaction("a value without a character".to_owned()));
+            return Err(ExportError::Redaction("an empty value".to_owned()));
         }
         let patterns = patterns::compile().map_err(|e| ExportError::Redaction(e.to_string()))?;
         let mut all: Vec<String> = Vec::new();
@@ -47,6 +47,11 @@ impl Redactor {
             }
         }
         Ok(Self { patterns, named: all.clone(), known: all })
+    }
+
+    /// A text without what looks like a secret.
+    pub fn scrub(&mut self, text: &str) -> String {
+        self.mask(text, false).unwrap_or_else(|| text.to_owned())
     }
 
     /// Takes note of the secrets in an event, so that they are found in others.

@@ -63,7 +63,7 @@ pub enum ExportError {
         detail: String,
     },
     /// A redaction was asked for that can't be.
-    #[error("there is no redacting {0}")]
+    #[error("can't redact {0}")]
     Redaction(String),
 }
 
@@ -142,7 +142,7 @@ fn put_event(lines: &mut Lines<'_>, seen: &Seen, payload: &[u8], redactor: Optio
         None => (std::str::from_utf8(payload).map_err(|e| unwritable(e.to_string()))?, Vec::new()),
     };
     if shown.contains(['\n', '\r']) {
-        return Err(unwritable("its text spans lines".to_owned()));
+        return Err(unwritable("its text has line breaks".to_owned()));
     }
     let event: &RawValue = serde_json::from_str(shown).map_err(|e| unwritable(e.to_string()))?;
     let line = EventLine {

@@ -130,7 +130,7 @@ impl WorkflowContext {
     /// the same key it is listed as owed, whatever becomes of the run.
     #[track_caller]
     pub fn hold<T: Serialize>(&self, key: impl Into<String>, text: impl Into<String>, prior: &T) -> WorkflowResult<()> {
-        let prior = Json::of(prior).map_err(|e| WorkflowError::Failed(format!("a prior value can't be recorded: {e}")))?;
+        let prior = Json::of(prior).map_err(|e| WorkflowError::Failed(format!("the previous value can't be recorded: {e}")))?;
         let hold = CommandKind::Hold { key: key.into(), text: text.into(), prior };
         self.shared.lock().mark(hold, Location::caller());
         Ok(())

@@ -151,7 +151,7 @@ impl<'a> Step<'a> {
         }
         let empty = Json::of(&serde_json::Map::new()).map_err(|e| bad(e.to_string()))?;
         let lacks = grounds.registry.check_output(&activity.name, &empty).and_then(Result::err);
-        let expects = lacks.map_or_else(|| "an object will do".to_owned(), |e| in_short(&e));
+        let expects = lacks.map_or_else(|| "any object is accepted".to_owned(), |e| in_short(&e));
         Err(Refusal::NeedsOutput { run, command, step, expects })
     }
 }

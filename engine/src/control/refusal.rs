@@ -8,25 +8,25 @@ use crate::ids::{CommandId, RunId};
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
 pub enum Refusal {
     /// There is no such run.
-    #[error("there is no run {run}")]
+    #[error("there is no run {run:#}")]
     NoSuchRun {
         /// The id asked for.
         run: RunId,
     },
     /// There is one already.
-    #[error("run {run} exists already")]
+    #[error("run {run:#} already exists")]
     RunExists {
         /// The id asked for.
         run: RunId,
     },
     /// It has ended.
-    #[error("run {run} has ended; nothing can be told to it any more")]
+    #[error("run {run:#} has already ended")]
     RunEnded {
         /// Which.
         run: RunId,
     },
     /// The gate is not open.
-    #[error("gate {gate} of run {run} is not open{}", open_list(.open))]
+    #[error("gate {gate} is not open in run {run:#}{}", open_list(.open))]
     GateNotOpen {
         /// Which run.
         run: RunId,
@@ -36,19 +36,19 @@ pub enum Refusal {
         open: Vec<String>,
     },
     /// It is not parked.
-    #[error("run {run} is not parked")]
+    #[error("run {run:#} is not parked")]
     NotParked {
         /// Which.
         run: RunId,
     },
     /// It is being cancelled already.
-    #[error("run {run} is being cancelled already")]
+    #[error("run {run:#} is already being cancelled")]
     AlreadyCancelling {
         /// Which.
         run: RunId,
     },
     /// The gate asks something else than what was seen.
-    #[error("gate {gate} of run {run} does not ask what was seen: its text has digest {asked}, not {seen}")]
+    #[error("the text of gate {gate} of run {run:#} has changed: its digest is {asked}, not {seen}")]
     OtherText {
         /// Which run.
         run: RunId,
@@ -60,7 +60,7 @@ pub enum Refusal {
         asked: String,
     },
     /// It is paused already.
-    #[error("run {run} is paused already, by {by}")]
+    #[error("run {run:#} is already paused, by {by}")]
     AlreadyPaused {
         /// Which.
         run: RunId,
@@ -68,13 +68,13 @@ pub enum Refusal {
         by: String,
     },
     /// It is not paused.
-    #[error("run {run} is not paused")]
+    #[error("run {run:#} is not paused")]
     NotPaused {
         /// Which.
         run: RunId,
     },
     /// No open step is called that.
-    #[error("run {run} has no open step {step}{}", steps_list(.open))]
+    #[error("run {run:#} has no open step {step}{}", steps_list(.open))]
     NoSuchStep {
         /// Which run.
         run: RunId,
@@ -84,7 +84,7 @@ pub enum Refusal {
         open: Vec<String>,
     },
     /// Several open steps are called that.
-    #[error("{step} may mean several open steps of run {run}: {}", .open.join(", "))]
+    #[error("{step} matches several open steps of run {run:#}: {}", .open.join(", "))]
     AmbiguousStep {
         /// Which run.
         run: RunId,
@@ -94,7 +94,7 @@ pub enum Refusal {
         open: Vec<String>,
     },
     /// It is a timer, a signal or a gate, with which this can't be done.
-    #[error("step {step} of run {run} is a {kind}; it can't be {verb}")]
+    #[error("step {step} of run {run:#} is a {kind} and can't be {verb}")]
     WrongKind {
         /// Which run.
         run: RunId,
@@ -106,7 +106,7 @@ pub enum Refusal {
         verb: String,
     },
     /// An attempt of it is changing the world at this moment.
-    #[error("an attempt of step {step} of run {run} is under way and changes the world; how it ends must be known first")]
+    #[error("step {step} of run {run:#} is running and may change the cluster; its result must be known first")]
     UnderWay {
         /// Which run.
         run: RunId,
@@ -114,7 +114,7 @@ pub enum Refusal {
         step: String,
     },
     /// Its attempt was cut off, and nothing is waited for that could come sooner.
-    #[error("step {step} of run {run} waits for nothing but a worker, which finds out how its attempt ended")]
+    #[error("step {step} of run {run:#} was interrupted; the next worker checks how it ended")]
     NothingToRetry {
         /// Which run.
         run: RunId,
@@ -122,7 +122,7 @@ pub enum Refusal {
         step: String,
     },
     /// The workflow needs its result, and nobody can assume it.
-    #[error("the workflow goes on with the result of step {step} of run {run}, which can't be assumed ({expects})")]
+    #[error("later steps need the result of step {step} of run {run:#} ({expects})")]
     NeedsOutput {
         /// Which run.
         run: RunId,
@@ -134,7 +134,7 @@ pub enum Refusal {
         expects: String,
     },
     /// The result that was given is none of this step.
-    #[error("that is no result of step {step} of run {run}: {cause}")]
+    #[error("not a valid result of step {step} of run {run:#}: {cause}")]
     BadOutput {
         /// Which run.
         run: RunId,
@@ -144,7 +144,7 @@ pub enum Refusal {
         cause: String,
     },
     /// A text that must be given is empty.
-    #[error("the {what} is empty; it is what the logbook is read for")]
+    #[error("the {what} is empty; it is recorded in the history")]
     Blank {
         /// Which text.
         what: String,
@@ -158,19 +158,19 @@ pub enum Refusal {
         limit: usize,
     },
     /// Nobody can wait so long, or so short.
-    #[error("an attempt can be given from 1 second to {longest_days} days")]
+    #[error("a timeout must be between 1 second and {longest_days} days")]
     BadTimeout {
         /// The longest.
         longest_days: u64,
     },
     /// The worker does not have the activity.
-    #[error("this build has no activity {activity}")]
+    #[error("this version of windlass has no activity {activity}")]
     NoSuchActivity {
         /// The name on record.
         activity: String,
     },
     /// The worker does not have the workflow.
-    #[error("this build has no workflow {workflow}")]
+    #[error("this version of windlass has no workflow {workflow}")]
     NoSuchWorkflow {
         /// The name asked for.
         workflow: String,
@@ -178,7 +178,7 @@ pub enum Refusal {
 }
 
 fn open_list(open: &[String]) -> String {
-    if open.is_empty() { "; no gate is".to_owned() } else { format!("; open: {}", open.join(", ")) }
+    if open.is_empty() { "; no gate is open".to_owned() } else { format!("; open: {}", open.join(", ")) }
 }
 
 fn steps_list(open: &[String]) -> String {

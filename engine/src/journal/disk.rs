@@ -175,7 +175,9 @@ impl DiskJournal {
         while next <= head.last_seq && scan.advance()? {
             let Some(header) = scan.header().filter(|header| header.run == head.run) else { continue };
             if header.seq != next {
-                return Err(scan.damage_here(format!("event {} of run {} where event {next} must stand", header.seq, head.run)));
+                return Err(
+                    scan.damage_here(format!("found event {} of run {:#} where event {next} should be", header.seq, head.run))
+                );
             }
             if next >= from
                 && let Some(record) = scan.record()?

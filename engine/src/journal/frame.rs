@@ -89,7 +89,7 @@ impl FrameHeader {
             return Err(Checked::Newer { global, detail: format!("flags {flags}, codec {codec} and reserved {reserved}") });
         };
         if [global, seq, commit].contains(&u64::MAX) {
-            return Err(Checked::Bad("it has a number that no other can follow".to_owned()));
+            return Err(Checked::Bad("its number is out of range".to_owned()));
         }
         Ok(Self {
             length,
@@ -130,7 +130,7 @@ pub(crate) fn check(bytes: &[u8]) -> Checked {
     };
     let length = le_u32(header, 0) as usize;
     if length > MAX_PAYLOAD_BYTES {
-        return Checked::Bad(format!("a length of {length} bytes, above the limit of {MAX_PAYLOAD_BYTES}"));
+        return Checked::Bad(format!("its length is {length} bytes, over the limit of {MAX_PAYLOAD_BYTES}"));
     }
     let Some(frame) = bytes.get(..FRAME_HEADER_BYTES + length) else {
         return Checked::Short(FRAME_HEADER_BYTES + length);

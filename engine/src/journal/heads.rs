@@ -45,7 +45,9 @@ impl Heads {
                 head.ended = header.ends_run;
                 Ok(())
             }
-            Some(head) => Err(format!("event {} of run {} where event {} must stand", header.seq, head.run, head.last_seq + 1)),
+            Some(head) => {
+                Err(format!("found event {} of run {:#} where event {} should be", header.seq, head.run, head.last_seq + 1))
+            }
             None => {
                 let head = Head {
                     run: header.run,

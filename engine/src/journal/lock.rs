@@ -49,7 +49,7 @@ fn owner(file: &mut File) -> LockOwner {
     let read = file.take(4096).read_to_string(&mut text).ok();
     read.and_then(|_| serde_json::from_str(&text).ok()).unwrap_or(LockOwner {
         pid: 0,
-        host: "a machine that has not named itself yet".to_owned(),
+        host: "an unknown machine".to_owned(),
         since: Timestamp::default(),
     })
 }

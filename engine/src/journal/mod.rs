@@ -74,7 +74,7 @@ pub trait Journal: Send {
     /// Counts the times that this journal was opened for writing, from 1; names a worker's start.
     fn incarnation(&self) -> u64;
 
-    /// What opening had to mend, for the operator.
+    /// What opening had to repair, for the operator.
     ///
     /// The store is opened when it is first needed or the log grows. This needs it and waits, so ask when the runs are under way.
     fn recovery(&self) -> &[RecoveryNote];
@@ -107,7 +107,7 @@ pub struct OperationalNote {
     pub text: String,
 }
 
-/// What opening a journal had to mend.
+/// What opening a journal had to repair.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RecoveryNote {
     /// The log ended in a record that was never acknowledged; it was cut off.
@@ -119,7 +119,7 @@ pub enum RecoveryNote {
         /// The last good record.
         last_good: u64,
     },
-    /// The store did not match the log and was made anew from it.
+    /// The store did not match the log and was rebuilt from it.
     StoreRebuilt {
         /// Why: missing, behind, ahead, damaged.
         reason: String,
@@ -128,7 +128,7 @@ pub enum RecoveryNote {
         /// Where the old one was moved, if there was one.
         moved_to: Option<PathBuf>,
     },
-    /// The store can't be used, nor made anew; runs are read from the log.
+    /// The store can't be used, nor rebuilt; runs are read from the log.
     StoreLost {
         /// Why.
         reason: String,
@@ -144,7 +144,7 @@ pub enum RecoveryNote {
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     /// Another event has that place; two writers, or a bug.
-    #[error("run {run}: event {expected} was to be written, but the next free place is {found}")]
+    #[error("run {run:#}: event {expected} can't be written, the next free number is {found}")]
     Conflict {
         /// Which run.
         run: RunId,
@@ -154,7 +154,7 @@ pub enum JournalError {
         found: u64,
     },
     /// The log is damaged before its tail. Everything before the record is readable.
-    #[error("the log is damaged at record {record} ({segment}, byte {offset}): {detail}")]
+    #[error("the journal is damaged at record {record} ({segment}, byte {offset}): {detail}")]
     Corrupt {
         /// The first record that is not good, counted from 1.
         record: u64,
@@ -166,7 +166,7 @@ pub enum JournalError {
         detail: String,
     },
     /// A newer windlass wrote this journal.
-    #[error("the journal has format {found}, this windlass knows formats up to {known}")]
+    #[error("the journal has format {found}; this windlass supports formats up to {known}")]
     NewerFormat {
         /// The journal's.
         found: u32,
@@ -174,7 +174,7 @@ pub enum JournalError {
         known: u32,
     },
     /// A record of a kind that this build does not know; nothing is damaged.
-    #[error("record {record} has {detail}, which this windlass does not know; a newer one wrote it")]
+    #[error("record {record} has {detail}, which this windlass does not know; a newer version wrote it")]
     NewerRecord {
         /// Where it stands.
         record: u64,
@@ -182,7 +182,7 @@ pub enum JournalError {
         detail: String,
     },
     /// An event that this build does not know; nothing is damaged.
-    #[error("record {record} is an event {name:?}, which this windlass does not know; a newer one wrote it")]
+    #[error("record {record} is an event {name:?}, which this windlass does not know; a newer version wrote it")]
     UnknownEvent {
         /// The variant.
         name: String,
@@ -190,7 +190,7 @@ pub enum JournalError {
         record: u64,
     },
     /// An event is larger than a record may be; nothing was written.
-    #[error("run {run}: event {seq} has {bytes} bytes, above the limit of {limit}")]
+    #[error("run {run:#}: event {seq} has {bytes} bytes, over the limit of {limit}")]
     TooLarge {
         /// Which run.
         run: RunId,
@@ -202,7 +202,7 @@ pub enum JournalError {
         limit: usize,
     },
     /// The disk is full; nothing was acknowledged.
-    #[error("no space left for the journal at {path}")]
+    #[error("no disk space left for the journal at {path}")]
     NoSpace {
         /// The file or directory that could not be written.
         path: PathBuf,
@@ -216,13 +216,13 @@ pub enum JournalError {
         source: std::io::Error,
     },
     /// Another worker has the journal.
-    #[error("another worker holds the journal: {owner}")]
+    #[error("another worker is using this journal: {owner}")]
     Locked {
         /// Who.
         owner: LockOwner,
     },
     /// The file that holds the journal's name holds something else.
-    #[error("{path} is not a journal's name")]
+    #[error("{path} does not contain a journal id")]
     BadIdentity {
         /// The file.
         path: PathBuf,

@@ -186,8 +186,8 @@ impl Repair {
             let RunLoss { run, last_good, .. } = *lost;
             let what = if self.loss.accounted { "were" } else { "may have been" };
             let reason = format!(
-                "events after {last_good} {what} lost: the journal was damaged at record {record} ({segment}); the rest lies in \
-                 {place}; what they did to the cluster is not remembered, so compare it before going on (repaired by {asked_by})"
+                "events after {last_good} {what} lost: the journal was damaged at record {record} ({segment}); the rest is in \
+                 {place}; check the cluster for their changes before you continue (repaired by {asked_by})"
             );
             NewEvent { run, seq: last_good + 1, at: now, event: Event::RunPaused { by: BY.to_owned(), reason } }
         };

@@ -176,7 +176,7 @@ impl Scanner {
         match frame::record(&current.header, self.frame(), self.format) {
             Ok(record) => Ok(Some(record)),
             Err(DecodeFailure::Unknown(name)) => Err(JournalError::UnknownEvent { name, record: current.header.global }),
-            Err(DecodeFailure::Malformed(detail)) => Err(self.damage_here(format!("its event does not decode: {detail}"))),
+            Err(DecodeFailure::Malformed(detail)) => Err(self.damage_here(format!("its event can't be decoded: {detail}"))),
         }
     }
 
@@ -256,27 +256,27 @@ impl Scanner {
         }
         if header.format < self.format {
             let (JournalFormat(format), JournalFormat(before)) = (header.format, self.format);
-            return Err(self.damage(format!("the segment has format {format}, behind one of format {before}")));
+            return Err(self.damage(format!("the segment has format {format}, after one of format {before}")));
         }
         self.format = header.format;
         if self.at.offset > SEGMENT_HEADER_BYTES as u64 {
             return Ok(());
         }
         let found = Expect { global: Some(header.first_global), commit: Some(header.commit), prev: Some(header.prev) };
-        self.meet(found).map_err(|what| self.damage(format!("the segment does not follow on the one before: {what}")))?;
+        self.meet(found).map_err(|what| self.damage(format!("the segment does not follow the previous one: {what}")))?;
         self.expect = found;
         Ok(())
     }
 
     fn meet(&self, found: Expect) -> Result<(), String> {
         let unlike = |what: &str, want: Option<u64>, got: Option<u64>| match (want, got) {
-            (Some(want), Some(got)) if want != got => Err(format!("{what} {got} where {want} must stand")),
+            (Some(want), Some(got)) if want != got => Err(format!("found {what} {got} where {want} should be")),
             (Some(_) | None, Some(_) | None) => Ok(()),
         };
         unlike("record", self.expect.global, found.global)?;
         unlike("commit", self.expect.commit, found.commit)?;
         if self.chain && self.expect.prev.is_some() && self.expect.prev != found.prev {
-            return Err("the hash of the record before does not match".to_owned());
+            return Err("the hash of the previous record does not match".to_owned());
         }
         Ok(())
     }
@@ -296,7 +296,7 @@ impl Scanner {
             }
             return Ok(match self.unread.len() {
                 0 => Next::End,
-                left => Next::Bad(format!("it needs {need} bytes and {left} are left")),
+                left => Next::Bad(format!("it needs {need} bytes, but only {left} are left")),
             });
         }
     }

@@ -69,7 +69,7 @@ impl SegmentHeader {
             return Err(HeaderProblem::Newer(format.0));
         }
         if format < JournalFormat::OLDEST {
-            return Err(HeaderProblem::Bad("the segment's header has a format that there never was"));
+            return Err(HeaderProblem::Bad("the segment's header has an unknown format"));
         }
         let bytes = bytes.get(..SEGMENT_HEADER_BYTES).ok_or(HeaderProblem::Bad("the segment's header is cut short"))?;
         let (segment, first_global, commit, prev, crc): (u64, u64, u64, RecordHash, u32) =

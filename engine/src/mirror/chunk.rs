@@ -111,7 +111,7 @@ pub fn events(run: RunId, chunks: &[Chunk]) -> Result<Vec<Record>, ChunkError> {
     for chunk in chunks {
         let expect = Chunk::behind(last, run, &[]);
         if (chunk.run, chunk.number, chunk.before) != (run, expect.number, expect.before) {
-            return Err(ChunkError { number: expect.number, detail: "it does not follow on the one before".to_owned() });
+            return Err(ChunkError { number: expect.number, detail: "it does not follow the previous one".to_owned() });
         }
         text.extend_from_slice(&chunk.text);
         last = Some(chunk);
@@ -132,10 +132,10 @@ fn line(record: &Record) -> Result<Vec<u8>, serde_json::Error> {
 
 fn record(run: RunId, Line { format, seq, at, event }: Line) -> Result<Record, String> {
     if format > JournalFormat::CURRENT.0 {
-        return Err(format!("event {seq} has format {format}, which only a newer windlass knows"));
+        return Err(format!("event {seq} has format {format}, from a newer windlass"));
     }
     let event = decode_event(event.as_str().as_bytes(), JournalFormat(format)).map_err(|failure| match failure {
-        DecodeFailure::Unknown(name) => format!("event {seq} is a {name}, which only a newer windlass knows"),
+        DecodeFailure::Unknown(name) => format!("event {seq} is a {name}, from a newer windlass"),
         DecodeFailure::Malformed(detail) => format!("event {seq} can't be read: {detail}"),
     })?;
     // The number in a journal is that journal's own.

@@ -140,7 +140,7 @@ fn read(log_dir: PathBuf, log: &Log) -> Result<Held, MirrorError> {
 }
 
 fn make(dir: &Path, log_dir: &Path, root: &Path, media: &dyn Media) -> Result<(), MirrorError> {
-    let failed = |error: std::io::Error| MirrorError::trouble(format!("making {}: {error}", dir.display()));
+    let failed = |error: std::io::Error| MirrorError::trouble(format!("creating {}: {error}", dir.display()));
     if log_dir.is_dir() {
         return Ok(());
     }
@@ -174,7 +174,7 @@ fn in_words(error: &JournalError) -> MirrorError {
         | JournalError::NewerRecord { .. }
         | JournalError::UnknownEvent { .. } => MirrorError::refused(format!("it can't be used: {error}")),
         JournalError::NoSpace { .. } => MirrorError::trouble("no space left"),
-        JournalError::Locked { owner } => MirrorError::trouble(format!("another windlass writes to it: {owner}")),
+        JournalError::Locked { owner } => MirrorError::trouble(format!("another windlass is writing to it: {owner}")),
         JournalError::Conflict { .. }
         | JournalError::TooLarge { .. }
         | JournalError::SyncFailed { .. }

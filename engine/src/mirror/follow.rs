@@ -145,7 +145,7 @@ impl Follower {
         let had = self.board.runs();
         if had > 0 && held.runs.is_empty() && held.let_go.is_empty() {
             return Err(MirrorError::refused(format!(
-                "it is empty, though it had something of {had} runs: is it mounted? was it deleted?"
+                "it is empty but held {had} runs before: is it mounted, or was it deleted?"
             )));
         }
         self.rewind();
@@ -170,14 +170,14 @@ impl Follower {
         }
         open.retain(|run| !ended.contains(run));
         if let Some(run) = open.intersection(&held.let_go).next() {
-            return Err(MirrorError::refused(format!("it knows that run {run} has ended, and this journal does not")));
+            return Err(MirrorError::refused(format!("run {run:#} has ended there, but is still open in this journal")));
         }
         ended.retain(|run| !self.unwanted.contains(run));
         let ahead = held.runs.iter().find(|(run, there)| ours.last_seq(**run) < there.last_seq);
         ahead.map_or(Ok(ended), |(run, there)| {
             let (last, have) = (there.last_seq, ours.last_seq(*run));
             Err(MirrorError::refused(format!(
-                "it has {last} events of run {run}, this journal has {have}: adopt them from it first"
+                "it has {last} events of run {run:#}, this journal only {have}: adopt the run from it first"
             )))
         })
     }
@@ -195,9 +195,7 @@ impl Follower {
     /// The next durable records; the files are read beside the event loop.
     async fn read(&mut self) -> Result<Vec<Record>, MirrorError> {
         let Some(mut tail) = self.tail.take() else {
-            return Err(MirrorError::refused(
-                "the reader of the journal broke down; this is a bug in windlass: please report it",
-            ));
+            return Err(MirrorError::refused("reading the journal crashed; this is a bug in windlass, please report it"));
         };
         let read = tokio::task::spawn_blocking(move || {
             let records = tail.next_batch(BATCH_RECORDS, BATCH_BYTES);
@@ -231,7 +229,7 @@ impl Follower {
 fn same_so_far(record: &Record, ours: &Held, held: &Held) -> Result<(), MirrorError> {
     let run = record.run;
     if record.seq == held.last_seq(run) && ours.runs.get(&run) != held.runs.get(&run) {
-        return Err(MirrorError::refused(format!("it has another history of run {run} than this journal")));
+        return Err(MirrorError::refused(format!("its history of run {run:#} differs from this journal's")));
     }
     Ok(())
 }

@@ -28,7 +28,12 @@ impl Held {
     pub fn absorb(&mut self, record: &Record) -> Result<(), String> {
         let held = self.runs.entry(record.run).or_insert(HeldRun { last_seq: 0, digest: [0; 32] });
         if record.seq != held.last_seq + 1 {
-            return Err(format!("event {} of run {} where event {} must stand", record.seq, record.run, held.last_seq + 1));
+            return Err(format!(
+                "found event {} of run {:#} where event {} should be",
+                record.seq,
+                record.run,
+                held.last_seq + 1
+            ));
         }
         let event = serde_json::to_vec(&record.event).map_err(|error| error.to_string())?;
         let mut hasher = blake3::Hasher::new();

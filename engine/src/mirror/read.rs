@@ -85,7 +85,7 @@ fn latest(one: Adoptable, other: Adoptable) -> Result<Adoptable, MirrorError> {
     let same = |(a, b): (&Record, &Record)| (a.seq, a.at, &a.event) == (b.seq, b.at, &b.event);
     if adoptions(&less) == adoptions(&more) && !less.records.iter().zip(&more.records).all(same) {
         let (run, a, b) = (less.run, less.journal, more.journal);
-        return Err(MirrorError::refused(format!("run {run} went on in two ways, in the journals {a} and {b}")));
+        return Err(MirrorError::refused(format!("run {run:#} continued separately in journals {a} and {b}")));
     }
     Ok(more)
 }

@@ -159,8 +159,8 @@ impl Barrier {
     /// What is waited for, and why not yet.
     pub(crate) fn why(&self) -> String {
         let what = match self.demand {
-            Demand::Holds => "waits until the mirror has what is on record",
-            Demand::KnowsItIsNotRequired => "waits until the mirror knows that it is not required any more",
+            Demand::Holds => "waiting for the mirror to catch up",
+            Demand::KnowsItIsNotRequired => "waiting for the mirror to record that it is no longer required",
         };
         let error = self.watch.state().error.map(|error| format!(": {error}")).unwrap_or_default();
         format!("{what}{error}")

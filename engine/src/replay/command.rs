@@ -40,7 +40,7 @@ impl CommandKind {
             Self::Cancel { target } => ("cancellation", Cow::Owned(format!("of command {target}"))),
             Self::Patch { name } => ("patch marker", Cow::Owned(name.clone())),
             Self::Hold { key, .. } => ("hold", Cow::Owned(key.clone())),
-            Self::GiveBack { key } => ("give back", Cow::Owned(key.clone())),
+            Self::GiveBack { key } => ("revert", Cow::Owned(key.clone())),
         }
     }
 }
@@ -64,7 +64,7 @@ impl Command {
         match &self.kind {
             CommandKind::Activity(asked) => format!("{kind} {name} ({}) at {site}", asked.summary),
             CommandKind::Timer { due_at, .. } => format!("{kind} until {due_at} at {site}"),
-            CommandKind::Cancel { .. } => format!("{kind} {name}, asked for at {site}"),
+            CommandKind::Cancel { .. } => format!("{kind} {name}, issued at {site}"),
             CommandKind::Signal { .. }
             | CommandKind::Gate { .. }
             | CommandKind::Patch { .. }

@@ -93,20 +93,21 @@ impl Machine {
     fn begin(first: &Record, ahead: Ahead, registry: &Registry) -> Result<Self, Mismatch> {
         let unsupported = Mismatch::unsupported;
         let Some(state) = OpenRun::begin(first) else {
-            return Err(unsupported(format!("run {}: its history does not begin with RunStarted", first.run)));
+            return Err(unsupported(format!("run {:#}: its history does not begin with RunStarted", first.run)));
         };
         let Some(entry) = registry.find_workflow(&state.workflow) else {
             let known: Vec<_> = registry.workflow_names().collect();
             let (run, workflow) = (state.run, &state.workflow);
             let known = known.join(", ");
             return Err(unsupported(format!(
-                "run {run}: this build has no workflow {workflow} (it has: {known})\n  next: `windlass resume {run}` with a build that \
+                "run {run:#}: this build has no workflow {workflow} (it has: {known})\n  next: `windlass resume {run:#}` with a build that \
                  has it"
             )));
         };
         let shared = Arc::new(Shared::new(state.run, first.at, ahead));
-        let future = (entry.make)(WorkflowContext::new(shared.clone()), &state.input)
-            .map_err(|e| unsupported(format!("run {}: this build can't read the input of {}: {e}", state.run, state.workflow)))?;
+        let future = (entry.make)(WorkflowContext::new(shared.clone()), &state.input).map_err(|e| {
+            unsupported(format!("run {:#}: this build can't read the input of {}: {e}", state.run, state.workflow))
+        })?;
         let sentinel = Arc::new(Sentinel);
         let waker = Waker::from(sentinel.clone());
         let trail = Trail::default();
@@ -125,7 +126,7 @@ impl Machine {
     }
 
     /// Takes in a record, without a look at the twin.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "every other event is no command or answers nothing")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other events are not commands or answer nothing")]
     pub(super) fn lead(&mut self, mut record: Record) -> Result<(), Mismatch> {
         if let Some(command) = record.event.asked() {
             self.match_command(command, &mut record)?;
@@ -229,12 +230,12 @@ impl Machine {
     fn match_command(&mut self, command: CommandId, record: &mut Record) -> Result<(), Mismatch> {
         let mut inner = self.shared.lock();
         let found = match inner.asked.pop_front() {
-            None => Err((None, "command: recorded one more than asked".to_owned())),
+            None => Err((None, "command: recorded, but no longer issued".to_owned())),
             Some(asked) => match compare(&record.event, &asked) {
                 None => Ok(()),
                 Some(field) => Err((
                     Some(asked.describe()),
-                    inner.asks_later(&record.event).unwrap_or_else(|| field.in_words("recorded", "asked")),
+                    inner.asks_later(&record.event).unwrap_or_else(|| field.in_words("recorded", "now")),
                 )),
             },
         };
@@ -261,13 +262,15 @@ impl Machine {
         let inner = self.shared.lock();
         let completed = matches!(record.event, Event::RunCompleted { .. });
         let (asked, differs) = match (inner.asked.front(), &self.ended) {
-            (Some(command), _) => (command.describe(), "command: asked one more than recorded"),
+            (Some(command), _) => (command.describe(), "command: issued now, but not recorded"),
             (None, None) if self.future.is_some() => {
-                (format!("to wait on; {}", inner.standing()), "end: recorded, not asked for")
+                (format!("the workflow still waits; {}", inner.standing()), "end: recorded, but not reached now")
             }
-            (None, Some(Ok(_))) if !completed => (format!("to complete; {}", inner.standing()), "end: recorded bad, asked good"),
+            (None, Some(Ok(_))) if !completed => {
+                (format!("the workflow completes; {}", inner.standing()), "end: recorded as not completed, now completed")
+            }
             (None, Some(Err(error))) if completed => {
-                (format!("to give up ({error}); {}", inner.standing()), "end: recorded good, asked bad")
+                (format!("the workflow fails ({error}); {}", inner.standing()), "end: recorded as completed, now failed")
             }
             // In the worker the end was taken before it was recorded.
             (None, None | Some(_)) => return Ok(()),
@@ -297,8 +300,8 @@ impl Machine {
             Some(violation) => {
                 let (run, workflow) = (self.state.run, &self.state.workflow);
                 let message = format!(
-                    "run {run} ({workflow}) broke a rule of workflows after event {seq}\n  {violation}\n  next: mend the \
-                     workflow, then `windlass resume {run}` with the new build; nothing was lost"
+                    "run {run:#} ({workflow}) broke a rule for workflows after event {seq}\n  {violation}\n  next: fix the \
+                     workflow, then `windlass resume {run:#}` with the new build; no progress was lost"
                 );
                 Err(Mismatch { nondeterminism: false, message })
             }
@@ -308,14 +311,15 @@ impl Machine {
     fn foreign_wait(&self) -> Option<String> {
         if Arc::strong_count(&self.sentinel) > OWN_WAKERS {
             let standing = self.shared.lock().standing();
-            return Some(format!("it awaits a future that is not from its context; only ctx.* may be awaited; {standing}"));
+            return Some(format!("it awaits a future that is not from its context (only ctx.* may be awaited); {standing}"));
         }
         let inner = self.shared.lock();
         let answerable = inner.waits() || inner.asked.iter().any(|c| inner.slots.contains_key(&c.id));
         (!answerable).then(|| {
             let standing = inner.standing();
             format!(
-                "it is pending but asked for nothing: it awaits something foreign, or a future that was already done; {standing}"
+                "it is pending but waits for no command: it awaits a future that is not from its context, or one that was \
+                 already done; {standing}"
             )
         })
     }

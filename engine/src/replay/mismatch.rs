@@ -41,8 +41,8 @@ impl Mismatch {
         let OpenRun { run, workflow, revision, .. } = state;
         let Deviation { recorded, asked, differs } = found;
         let message = format!(
-            "run {run} ({workflow}, revision {revision}): the code no longer asks for what event {seq} records\n  \
-             recorded: {recorded}\n  asked:    {asked}\n  differs:  {differs}\n  next:     `windlass resume {run}` with build \
+            "run {run:#} ({workflow}, revision {revision}): this build of the workflow no longer matches event {seq} of the history\n  \
+             recorded: {recorded}\n  now:      {asked}\n  differs:  {differs}\n  next:     `windlass resume {run:#}` with build \
              {build}, which recorded it; or guard the change with ctx.patched(\"…\") and resume with that"
         );
         Self { nondeterminism: true, message }
@@ -52,10 +52,9 @@ impl Mismatch {
     pub(crate) fn unsteady(state: &OpenRun, seq: u64, first: &str, again: &str, differs: &str) -> Self {
         let OpenRun { run, workflow, revision, .. } = state;
         let message = format!(
-            "run {run} ({workflow}, revision {revision}): the code asked differently when replayed at once, after event {seq}\n  \
-             first:    {first}\n  again:    {again}\n  differs:  {differs}\n  next:     take out of the workflow what differs from \
-             one call to the next (the order of a HashMap, clocks, random numbers, statics), then `windlass resume {run}` with \
-             that build"
+            "run {run:#} ({workflow}, revision {revision}): two replays of the workflow differ after event {seq}\n  \
+             first:    {first}\n  second:   {again}\n  differs:  {differs}\n  next:     make the workflow deterministic (no \
+             clocks, random numbers, statics or order of a HashMap), then `windlass resume {run:#}` with that build"
         );
         Self { nondeterminism: true, message }
     }
@@ -104,7 +103,7 @@ fn unlike<T: PartialEq + fmt::Display + ?Sized>(name: &str, left: &T, right: &T)
 }
 
 /// What the command that an event records is called; the same words as [`CommandKind::label`] has.
-#[expect(clippy::wildcard_enum_match_arm, reason = "every other event is no command")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other events are not commands")]
 pub(crate) fn kind_of(event: &Event) -> &'static str {
     match event {
         Event::ActivityScheduled { .. } => "activity",
@@ -114,7 +113,7 @@ pub(crate) fn kind_of(event: &Event) -> &'static str {
         Event::CommandCancelled { .. } => "cancellation",
         Event::PatchMarked { .. } => "patch marker",
         Event::ChangeHeld { .. } => "hold",
-        Event::ChangeGivenBack { .. } => "give back",
-        _ => "no command",
+        Event::ChangeGivenBack { .. } => "revert",
+        _ => "not a command",
     }
 }

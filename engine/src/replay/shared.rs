@@ -125,16 +125,18 @@ impl Inner {
     /// Where the code stands: what it asked for last.
     pub(crate) fn standing(&self) -> String {
         match &self.last_asked {
-            Some(LastAsked { kind, name, site }) if name.is_empty() => format!("it last asked for a {kind} at {}", place(site)),
-            Some(LastAsked { kind, name, site }) => format!("it last asked for {kind} {name} at {}", place(site)),
-            None => "it has not asked for anything yet".to_owned(),
+            Some(LastAsked { kind, name, site }) if name.is_empty() => {
+                format!("its last command was a {kind} at {}", place(site))
+            }
+            Some(LastAsked { kind, name, site }) => format!("its last command was {kind} {name} at {}", place(site)),
+            None => "it has not issued a command yet".to_owned(),
         }
     }
 
     /// Whether the code asks for what an event records, but after something else.
     pub(crate) fn asks_later(&self, event: &Event) -> Option<String> {
         let later = self.asked.iter().find(|command| compare(event, command).is_none())?;
-        Some(format!("order: what is recorded is asked for later, at {}", place(later.site)))
+        Some(format!("order: the recorded command now comes later, at {}", place(later.site)))
     }
 
     /// Takes the answer of a command, if there is one.

@@ -24,7 +24,7 @@ impl Trail {
     }
 
     /// Takes in a command that was recorded, and gives its place; taken out of the event, as nothing else has a use for it.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the other commands carry no place")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other commands have no place")]
     pub(crate) fn passed(&mut self, command: CommandId, event: &mut Event) -> Option<String> {
         let kind = kind_of(event);
         let site = match event {
@@ -41,7 +41,7 @@ impl Trail {
 
     /// What an event records, in one line: what, which, and where in the source it was asked for, or the nearest place before.
     /// `given_up` is the place of the command that a cancellation is about.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "every other event is no command")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other events are not commands")]
     pub(crate) fn describe(&self, event: &Event, given_up: Option<&str>) -> String {
         let kind = kind_of(event);
         match event {
@@ -50,7 +50,7 @@ impl Trail {
             Event::SignalAwaited { signal, site, .. } => format!("{kind} {signal} at {site}"),
             Event::GateOpened { gate, site, .. } => format!("{kind} {gate} at {site}"),
             Event::CommandCancelled { target, .. } => match given_up {
-                Some(site) => format!("{kind} of command {target}, asked for at {site}"),
+                Some(site) => format!("{kind} of command {target}, issued at {site}"),
                 None => format!("{kind} of command {target}, {}", self.after()),
             },
             Event::PatchMarked { patch, .. } => format!("{kind} {patch}, {}", self.after()),

@@ -50,14 +50,14 @@ impl Machine {
             match (ours.asked.get(place), theirs.asked.get(place)) {
                 (Some(first), Some(again)) => {
                     if let Some(field) = compare(&first.to_event(), again) {
-                        return unsteady(&first.describe(), &again.describe(), &field.in_words("first", "again"));
+                        return unsteady(&first.describe(), &again.describe(), &field.in_words("first", "second"));
                     }
                 }
                 (Some(first), None) => {
-                    return unsteady(&first.describe(), &nothing(theirs.standing()), "command: first one more than again");
+                    return unsteady(&first.describe(), &nothing(theirs.standing()), "command: only in the first replay");
                 }
                 (None, Some(again)) => {
-                    return unsteady(&nothing(ours.standing()), &again.describe(), "command: again one more than first");
+                    return unsteady(&nothing(ours.standing()), &again.describe(), "command: only in the second replay");
                 }
                 (None, None) => {}
             }
@@ -66,9 +66,9 @@ impl Machine {
             return Ok(());
         }
         let end = |machine: &Self, standing: String| match &machine.ended {
-            None => format!("to wait on; {standing}"),
-            Some(Ok(output)) => format!("to complete with {output}; {standing}"),
-            Some(Err(error)) => format!("to give up ({error}); {standing}"),
+            None => format!("the workflow still waits; {standing}"),
+            Some(Ok(output)) => format!("the workflow completes with {output}; {standing}"),
+            Some(Err(error)) => format!("the workflow fails ({error}); {standing}"),
         };
         unsteady(&end(self, ours.standing()), &end(twin, theirs.standing()), "end of the run")
     }

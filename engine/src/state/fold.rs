@@ -207,7 +207,7 @@ impl OpenRun {
         self.parked = Some(why.clone());
     }
 
-    /// What waits begins now; a wait that runs begins anew. What is in doubt stays so: it is looked at again, not repeated.
+    /// What waits begins now; a wait that runs starts over. What is in doubt stays so: it is checked again, not repeated.
     fn retry(&mut self, command: CommandId, at: Timestamp) {
         self.with_activity(command, |activity| {
             activity.failures = 0;

@@ -98,7 +98,7 @@ impl RunView {
                 (*command, kind, summary.clone())
             }
             Event::TimerStarted { command, due_at, why, .. } => {
-                let what = why.as_deref().unwrap_or("the time to come");
+                let what = why.as_deref().unwrap_or("a timer");
                 (*command, StepKind::Timer { due_at: *due_at }, format!("wait for {what}"))
             }
             Event::SignalAwaited { command, signal, .. } => {

@@ -71,7 +71,7 @@ impl Worker {
         let info = AttemptInfo { attempt, activity: activity.name.clone(), class: activity.class };
         let (name, input) = (activity.name.clone(), activity.input.clone());
         let Some(entry) = self.registry.find_activity(&name) else {
-            let message = format!("run {run}: this build has no activity {name}\n  next: resume it with the build that has it");
+            let message = format!("run {run:#}: this build has no activity {name}\n  next: resume it with a build that has it");
             self.park(run, ParkReason::Unsupported { message });
             return None;
         };
@@ -81,8 +81,8 @@ impl Worker {
     fn setting(&self, attempt: Attempt) -> AttemptSetting {
         let sender: mpsc::UnboundedSender<Message> = self.sender.clone();
         let (run, command) = (attempt.run, attempt.command);
-        let progress = Arc::new(move |text: String| {
-            let _ = sender.send(Message::Progress { run, command, text });
+        let progress = Arc::new(move |text: String, details: Option<Json>| {
+            let _ = sender.send(Message::Progress { run, command, text, details });
         });
         AttemptSetting { attempt, clock: self.clock.clone(), progress }
     }

@@ -24,8 +24,8 @@ impl Worker {
             if driven.progress.get(&command).is_some_and(|known| known.text == why) {
                 continue;
             }
-            driven.progress.insert(command, Said::new(why.clone(), self.now));
-            let progress = Progress { run, command, text: why.clone(), at: self.now };
+            driven.progress.insert(command, Said::new(why.clone(), None, self.now));
+            let progress = Progress { run, command, text: why.clone(), at: self.now, details: None };
             let _ = self.updates.send(Update::Progress(progress));
         }
     }

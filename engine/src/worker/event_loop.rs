@@ -64,7 +64,7 @@ impl Worker {
         match message {
             Message::AttemptEnded { run, command, number, result } => self.on_attempt_ended(run, command, number, result),
             Message::ProbeEnded { run, command, number, result } => self.on_probe_ended(run, command, number, result),
-            Message::Progress { run, command, text } => self.on_progress(run, command, text),
+            Message::Progress { run, command, text, details } => self.on_progress(run, command, text, details),
             Message::Request { request, reply } => self.on_request(&request, reply),
             Message::AskProgress { reply } => self.on_ask_progress(reply),
             Message::Stop => self.stopping = true,
@@ -187,8 +187,8 @@ impl Worker {
             let approved = |gate: &String| self.runs[&run].state().is_some_and(|state| state.approved.contains(gate));
             if !asked.approval.as_ref().is_some_and(approved) {
                 let message = format!(
-                    "run {run}: {} is irreversible and no approval for it is on record\n  next: mend the workflow so that it \
-                     passes a gate first, then `windlass resume {run}` with the new build",
+                    "run {run:#}: {} is irreversible and has no recorded approval\n  next: fix the workflow so that it \
+                     passes a gate first, then `windlass resume {run:#}` with the new build",
                     asked.summary
                 );
                 self.park_broken(run, Mismatch { nondeterminism: false, message });

@@ -8,6 +8,7 @@ use crate::control::{Grounds, Refusal, Request, What, decide};
 use crate::event::{Event, Record};
 use crate::ids::{CommandId, RunId};
 use crate::journal::OperationalNote;
+use crate::json::Json;
 use crate::replay::Machine;
 use crate::state::OpenRun;
 use crate::worker::said::Said;
@@ -114,17 +115,17 @@ impl Worker {
         }
     }
 
-    pub(super) fn on_progress(&mut self, run: RunId, command: CommandId, text: String) {
+    pub(super) fn on_progress(&mut self, run: RunId, command: CommandId, text: String, details: Option<Json>) {
         let at = self.now;
         let Some(driven) = self.runs.get_mut(&run) else { return };
         if !driven.attempts.contains_key(&command) {
             return;
         }
-        if let Some((said, is_noted)) = Said::news(driven.progress.get(&command), &text, at) {
+        if let Some((said, is_noted)) = Said::news(driven.progress.get(&command), &text, details.as_ref(), at) {
             if is_noted {
                 self.journal.note(OperationalNote { run, at, command: Some(command), text: text.clone() });
             }
-            let _ = self.updates.send(Update::Progress(Progress { run, command, text, at: said.since }));
+            let _ = self.updates.send(Update::Progress(Progress { run, command, text, at: said.since, details }));
             driven.progress.insert(command, said);
         }
         self.extend_heartbeat(run, command);
@@ -134,7 +135,10 @@ impl Worker {
         let of_run = |(run, driven): (&RunId, &Driven)| -> Vec<Progress> {
             let progress = driven.progress.iter();
             progress
-                .map(|(command, said)| Progress { run: *run, command: *command, text: said.text.clone(), at: said.since })
+                .map(|(command, said)| {
+                    let (text, details) = (said.text.clone(), said.details.clone());
+                    Progress { run: *run, command: *command, text, at: said.since, details }
+                })
                 .collect()
         };
         // Whoever asked may have gone.
@@ -143,7 +147,7 @@ impl Worker {
 }
 
 /// The step that an override is about.
-#[expect(clippy::wildcard_enum_match_arm, reason = "every other event is no override of a step")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other events do not override a step")]
 fn overridden(event: &Event) -> Option<CommandId> {
     match event {
         Event::RetryRequested { command, .. }

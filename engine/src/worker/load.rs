@@ -84,7 +84,7 @@ impl Worker {
         let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else { return };
         let replayable_now = matches!(state.parked, Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. }));
         if replayable_now {
-            let reason = Some("this build replays the run".to_owned());
+            let reason = Some("this version of windlass can replay the run".to_owned());
             self.record(run, Event::RunUnparked { by: "windlass".to_owned(), reason });
         }
         if self.stands_still(run) {
@@ -126,7 +126,7 @@ impl Worker {
                 _ if in_flight => {}
                 Phase::Began if observes => self.after.push(After::Attempt { run, command }),
                 Phase::Began if needs_probe => {
-                    let reason = "the worker that began it is gone".to_owned();
+                    let reason = "the worker stopped during the attempt".to_owned();
                     self.record(run, Event::ActivityInDoubt { command, attempt, reason });
                     self.after.push(After::Probe { run, command });
                 }
@@ -157,7 +157,7 @@ fn read_parts(journal: &mut dyn Journal, run: RunId, parts: &SyncSender<Vec<Reco
 }
 
 /// Whether a run is bound to another cluster than ours; `None` if this is no run's first record.
-#[expect(clippy::wildcard_enum_match_arm, reason = "only one event begins a run")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "only one event starts a run")]
 fn is_foreign(first: &Record, ours: Option<&str>) -> Option<bool> {
     match &first.event {
         Event::RunStarted { cluster: Some(bound), .. } => Some(ours.is_some_and(|ours| ours != bound)),

@@ -24,6 +24,7 @@ use crate::control::{Refusal, Request};
 use crate::event::{NewEvent, Record};
 use crate::ids::{CommandId, RunId};
 use crate::journal::{Journal, JournalError};
+use crate::json::Json;
 use crate::mirror::Barrier;
 use crate::replay::{Machine, Scrutiny};
 use crate::state::OpenRun;
@@ -122,6 +123,9 @@ pub struct Progress {
     pub text: String,
     /// Since when it says so, whatever its numbers were meanwhile.
     pub at: Timestamp,
+    /// The same for programs, if the activity reports it; what it holds is between the activity and its readers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub details: Option<Json>,
 }
 
 /// Talks to a running worker; cheap to clone.
@@ -275,30 +279,11 @@ impl Drop for Running {
 
 /// What arrives at the loop.
 enum Message {
-    AttemptEnded {
-        run: RunId,
-        command: CommandId,
-        number: u32,
-        result: Result<crate::json::Json, crate::activity::ActivityError>,
-    },
-    ProbeEnded {
-        run: RunId,
-        command: CommandId,
-        number: u32,
-        result: outcome::ProbeResult,
-    },
-    Progress {
-        run: RunId,
-        command: CommandId,
-        text: String,
-    },
-    Request {
-        request: Request,
-        reply: oneshot::Sender<Result<(), Refusal>>,
-    },
-    AskProgress {
-        reply: oneshot::Sender<Vec<Progress>>,
-    },
+    AttemptEnded { run: RunId, command: CommandId, number: u32, result: Result<Json, crate::activity::ActivityError> },
+    ProbeEnded { run: RunId, command: CommandId, number: u32, result: outcome::ProbeResult },
+    Progress { run: RunId, command: CommandId, text: String, details: Option<Json> },
+    Request { request: Request, reply: oneshot::Sender<Result<(), Refusal>> },
+    AskProgress { reply: oneshot::Sender<Vec<Progress>> },
     Stop,
 }
 

@@ -42,7 +42,7 @@ impl Worker {
         let message = if silent {
             format!("no sign of progress for {}{last}", in_words(limit.heartbeat.unwrap_or_default()))
         } else {
-            format!("not done after {}{last}", in_words(limit.timeout))
+            format!("timed out after {}{last}", in_words(limit.timeout))
         };
         let number = running.number;
         if running.probing {
@@ -131,7 +131,12 @@ impl Worker {
                 self.deadlines.insert(self.now.plus(delay), run, command, Due::ProbeRetry);
             }
             Some(_) | None => {
-                self.park_in_doubt(run, command, number, format!("the probe failed {failures} times, last: {error}"));
+                self.park_in_doubt(
+                    run,
+                    command,
+                    number,
+                    format!("checking the outcome failed {failures} times; last error: {error}"),
+                );
             }
         }
     }

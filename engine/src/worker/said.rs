@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::json::Json;
 use crate::time::Timestamp;
 
 /// A wait whose numbers change all the time is noted so often at the most.
@@ -11,6 +12,8 @@ const NOTED_AGAIN: Duration = Duration::from_secs(60);
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Said {
     pub(super) text: String,
+    /// The same for programs.
+    pub(super) details: Option<Json>,
     /// Since when it says so, whatever its numbers were meanwhile.
     pub(super) since: Timestamp,
     /// When it was noted last.
@@ -19,18 +22,19 @@ pub(super) struct Said {
 
 impl Said {
     /// Said for the first time, and noted.
-    pub(super) fn new(text: String, at: Timestamp) -> Self {
-        Self { text, since: at, noted: at }
+    pub(super) fn new(text: String, details: Option<Json>, at: Timestamp) -> Self {
+        Self { text, details, since: at, noted: at }
     }
 
     /// What is known after an attempt said something, and whether it is to be noted; none if it had said just that.
-    pub(super) fn news(known: Option<&Self>, text: &str, at: Timestamp) -> Option<(Self, bool)> {
-        let new = Self::new(text.to_owned(), at);
+    pub(super) fn news(known: Option<&Self>, text: &str, details: Option<&Json>, at: Timestamp) -> Option<(Self, bool)> {
+        let new = Self::new(text.to_owned(), details.cloned(), at);
         let Some(known) = known.filter(|known| is_alike(&known.text, text)) else { return Some((new, true)) };
-        if known.text == text {
+        if known.text == text && known.details == new.details {
             return None;
         }
-        let is_due = at.since(known.noted) >= NOTED_AGAIN;
+        // Only words are noted, so details alone are no reason.
+        let is_due = known.text != text && at.since(known.noted) >= NOTED_AGAIN;
         let noted = if is_due { at } else { known.noted };
         Some((Self { since: known.since, noted, ..new }, is_due))
     }
@@ -72,13 +76,25 @@ mod tests {
         let mut known: Option<Said> = None;
         let mut noted = Vec::new();
         for second in (0..=130).step_by(2) {
-            let (said, is_noted) = Said::news(known.as_ref(), &format!("waited {second} s"), at(second)).unwrap();
+            let (said, is_noted) = Said::news(known.as_ref(), &format!("waited {second} s"), None, at(second)).unwrap();
             assert_eq!(said.since, at(0));
             noted.extend(is_noted.then_some(second));
             known = Some(said);
         }
         assert_eq!(noted, [0, 60, 120]);
-        assert_eq!(Said::news(known.as_ref(), "waited 130 s", at(132)), None);
-        assert_eq!(Said::news(known.as_ref(), "done", at(132)), Some((Said::new("done".to_owned(), at(132)), true)));
+        assert_eq!(Said::news(known.as_ref(), "waited 130 s", None, at(132)), None);
+        let done = Said::new("done".to_owned(), None, at(132));
+        assert_eq!(Said::news(known.as_ref(), "done", None, at(132)), Some((done, true)));
+    }
+
+    #[test]
+    fn new_details_are_news_but_are_not_noted() {
+        let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);
+        let details = |node: &str| Json::of(node).unwrap();
+        let known = Said::new("rolling".to_owned(), Some(details("a")), at(0));
+        let news = |node: &str| Said::news(Some(&known), "rolling", Some(&details(node)), at(300));
+        assert_eq!(news("a"), None);
+        let (said, is_noted) = news("b").unwrap();
+        assert_eq!((said.since, said.details, is_noted), (at(0), Some(details("b")), false));
     }
 }

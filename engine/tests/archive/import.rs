@@ -85,7 +85,7 @@ fn a_run_that_is_there_already_is_completed_and_never_changed() {
     other[4].event = Event::TimerFired { command: CommandId(77) };
     let mut journal = MemoryJournal::truncated(&other, 6);
     let refused = import_run(&mut journal, theirs).unwrap_err();
-    assert_eq!(refused.to_string(), format!("run {} is in this journal already, and its event 5 is another one", run(1)));
+    assert_eq!(refused.to_string(), format!("run {:#} is already in this journal, with a different event 5", run(1)));
 }
 
 // Seen to fail with each of the checks left out.
@@ -98,15 +98,15 @@ fn what_is_no_history_of_one_run_is_refused_whole() {
         assert_eq!(import_run(&mut journal, records).unwrap_err().to_string(), expect);
         assert!(journal.records().is_empty(), "{expect}");
     };
-    let of = |seq: u64, detail: &str| format!("run {}, event {seq}: {detail}", run(1));
+    let of = |seq: u64, detail: &str| format!("run {:#}, event {seq}: {detail}", run(1));
     check(&Vec::clear, "the history is empty");
-    check(&|records| drop(records.remove(3)), &of(4, "event 5 stands in its place"));
-    check(&|records| records.swap(2, 3), &of(3, "event 4 stands in its place"));
-    check(&|records| records[4].run = run(2), &of(5, &format!("it belongs to run {}", run(2))));
-    let started = "a history begins with RunStarted and has it only once";
+    check(&|records| drop(records.remove(3)), &of(4, "found event 5 instead"));
+    check(&|records| records.swap(2, 3), &of(3, "found event 4 instead"));
+    check(&|records| records[4].run = run(2), &of(5, &format!("it belongs to run {:#}", run(2))));
+    let started = "a history starts with RunStarted and has only one";
     check(&|records| records[2].event = records[0].event.clone(), &of(3, started));
     check(&|records| records[0].event = records[1].event.clone(), &of(1, started));
-    check(&|records| records[3].event = records[5].event.clone(), &of(5, "the run had ended before"));
+    check(&|records| records[3].event = records[5].event.clone(), &of(5, "the run had already ended"));
 }
 
 #[test]

@@ -125,7 +125,7 @@ fn a_value_that_the_event_can_not_do_without_is_refused() {
 
 #[test]
 fn a_value_without_a_character_is_refused() {
-    assert_eq!(Redactor::new(&[String::new()]).unwrap_err().to_string(), "there is no redacting a value without a character");
+    assert_eq!(Redactor::new(&[String::new()]).unwrap_err().to_string(), "can't redact an empty value");
 }
 
 #[derive(Clone, Serialize, Deserialize)]

@@ -68,7 +68,7 @@ fn a_file_that_is_cut_off_anywhere_is_noticed() {
         }
         let end = text.trim_end().rfind('\n').unwrap() + 1;
         let error = |length: usize| refused(&text.as_bytes()[..length], "the trailer cut").to_string();
-        assert_eq!(error(end), "the trailer is missing: the file is cut off behind event 7");
+        assert_eq!(error(end), "the trailer is missing: the file is cut off after event 7");
         assert_eq!(error(end + 20), "the trailer is cut off");
         assert_eq!(error(text.len() - 1), "the trailer is cut off");
         assert_eq!(error(end - 1), "event 7 is cut off");
@@ -83,7 +83,7 @@ fn every_line_that_is_dropped_doubled_moved_or_added_is_named() {
             let mut dropped = lines.clone();
             dropped.remove(at);
             let expect = match at {
-                0 => "it is no exported history".to_owned(),
+                0 => "not an exported history".to_owned(),
                 8 => "the trailer is missing".to_owned(),
                 seq => format!("event {seq} is missing"),
             };
@@ -91,9 +91,9 @@ fn every_line_that_is_dropped_doubled_moved_or_added_is_named() {
             let mut doubled = lines.clone();
             doubled.insert(at, lines[at]);
             let expect = match at {
-                0 => "event 1 is not as it was written".to_owned(),
+                0 => "event 1 is malformed".to_owned(),
                 8 => "the trailer is not the last line".to_owned(),
-                seq => format!("event {seq} stands there a second time"),
+                seq => format!("event {seq} appears a second time"),
             };
             check(&doubled, &format!("line {at} doubled"), &expect);
             for to in at + 1..lines.len() {
@@ -170,7 +170,7 @@ fn who_does_not_have_the_key_can_not_link_a_change_in() {
     let changed = change(&text, 2, "the \\\"worker\\\"", "the \\\"master\\\"");
     for seed in [1, 2] {
         let error = refused(relinked(&changed, seed).as_bytes(), "changed content").to_string();
-        assert!(error.starts_with("event 2 was changed: it is not the record"), "{error}");
+        assert!(error.starts_with("event 2 was changed: its hash does not match"), "{error}");
     }
     // A redacted event has no content to be held against its hash; without the key it is no use.
     let changed = change(&redacted, 2, "REDACTED-1", "REDACTED-7");
@@ -196,11 +196,11 @@ fn a_record_that_follows_on_another_has_its_hash() {
     let mut changed = bodies(&redacted);
     changed[1] = changed[1].replace(right.as_str().unwrap(), wrong.as_str().unwrap());
     let error = refused(relinked(&changed, 1).as_bytes(), "another hash").to_string();
-    assert!(error.starts_with("event 2 does not follow on the event before"), "{error}");
+    assert!(error.starts_with("event 2 does not follow the previous event"), "{error}");
     let mut behind = bodies(&redacted);
     behind[2] = behind[2].replace("\"global\":2,", "\"global\":1,");
     let error = refused(relinked(&behind, 1).as_bytes(), "another place").to_string();
-    assert!(error.starts_with("event 2 was record 1 of the journal, behind record 1"), "{error}");
+    assert!(error.starts_with("event 2 is out of order: it was record 1, after record 1"), "{error}");
 }
 
 #[test]
@@ -216,7 +216,7 @@ fn the_format_without_links_is_read_and_proves_nothing() {
     assert_eq!(records.into_iter().map(|record| record.event).collect::<Vec<_>>(), ordinary());
     assert_eq!((archive.format, archive.signer, archive.ended), (1, None, true));
     let error = refused(old(&lines[2..8]).as_bytes(), "the first event gone").to_string();
-    assert_eq!(error, "event 1 is missing: event 2 stands in its place");
+    assert_eq!(error, "event 1 is missing: found event 2 instead");
     // Passing a linked export off as an old one makes it prove nothing.
     let downgraded = text.replacen("\"format\":2", "\"format\":1", 1);
     assert!(read_back(downgraded.as_bytes()).is_err());
@@ -230,15 +230,15 @@ fn what_no_export_can_be_is_refused_without_being_kept() {
         let error = refused(bytes, expect).to_string();
         assert!(error.starts_with(expect), "{error}");
     };
-    check(b"", "it is no exported history: it is empty");
-    check(b"\n", "it is no exported history");
-    check(b"\xff\xfe\n", "it is no exported history: its first line is not text");
+    check(b"", "not an exported history: it is empty");
+    check(b"\n", "not an exported history");
+    check(b"\xff\xfe\n", "not an exported history: its first line is not text");
     check(
         b"{\"windlass\":\"plan\",\"format\":1,\"build\":\"\",\"run\":\"01010101-0101-0101-0101-010101010101\"}\n",
-        "it is no exported history: it says",
+        "not an exported history: its header says",
     );
     let newer = "{\"windlass\":\"history\",\"format\":3,\"build\":\"\",\"run\":\"01010101-0101-0101-0101-010101010101\"}\n";
-    check(newer.as_bytes(), "it has format 3, this windlass reads formats up to 2");
+    check(newer.as_bytes(), "it has format 3; this windlass supports formats up to 2");
     let text = exported(journal(ordinary()).path());
     let begin = text.lines().next().unwrap().to_owned() + "\n";
     check((begin.clone() + &"[".repeat(100_000) + "\n").as_bytes(), "event 1 is nested deeper than 160 levels");
@@ -254,7 +254,7 @@ fn an_event_that_only_a_newer_build_knows_is_named() {
     let mut unknown = bodies(&text);
     unknown[6] = unknown[6].replace("NoteAdded", "NoteSung").replace(",\"global\"", ",\"redacted\":[\"x\"],\"global\"");
     let error = refused(relinked(&unknown, 1).as_bytes(), "an unknown event").to_string();
-    assert_eq!(error, "event 6 is an event \"NoteSung\", which this windlass does not know; a newer one wrote it");
+    assert_eq!(error, "event 6 is an event \"NoteSung\", which this windlass does not know; a newer version wrote it");
     let mut more = bodies(&text);
     more[6] = more[6].replace("\"text\":", "\"tune\":1,\"text\":").replace(",\"global\"", ",\"redacted\":[\"x\"],\"global\"");
     assert_eq!(read_back(relinked(&more, 1).as_bytes()).unwrap().0.beyond, Some(6));

@@ -70,7 +70,7 @@ fn segments_that_are_missing_doubled_or_swapped_are_found() {
         fs::write(path(dir, 3), two).unwrap();
     });
     let detail =
-        format!("the segment does not follow on the one before: record {} where {} must stand", first_of(2), first_of(3));
+        format!("the segment does not follow the previous one: found record {} where {} should be", first_of(2), first_of(3));
     let expect = format!("record {} at 00000003.seg:0: {detail}", first_of(3));
     check("doubled, its number mended", first_of(3), &expect, &|dir| {
         let mut bytes = fs::read(path(dir, 2)).unwrap();
@@ -94,7 +94,7 @@ fn a_format_that_never_was_is_damage() {
     }
     fs::write(path(dir.path(), 1), bytes).unwrap();
     let report = verify(dir.path()).unwrap();
-    let detail = "the segment's header has a format that there never was";
+    let detail = "the segment's header has an unknown format";
     assert_eq!(place(report.damage.as_ref()), format!("record 1 at 00000001.seg:0: {detail}"));
     assert_eq!(readable(dir.path()), 0);
 }
@@ -135,7 +135,7 @@ fn records_that_are_swapped_dropped_or_replaced_are_found_however_well_they_are_
         journal.append(&[event(run(1), seq)]).unwrap();
     }
     Box::new(journal).close().unwrap();
-    let chain = "the hash of the record before does not match";
+    let chain = "the hash of the previous record does not match";
     let check = |what: &str, first_bad: usize, detail: &str, read: usize, forge: &dyn Fn(&mut Vec<Vec<u8>>)| {
         copy(origin.path(), dir.path());
         let file = path(dir.path(), 1);
@@ -150,9 +150,9 @@ fn records_that_are_swapped_dropped_or_replaced_are_found_however_well_they_are_
         assert_eq!((report.records, readable(dir.path())), (first_bad as u64 - 1, read), "{what}");
     };
     check("flipped", 5, "its checksum does not match", 4, &|records| records[4][100] ^= 8);
-    check("swapped", 4, "record 5 where 4 must stand", 3, &|records| records.swap(3, 4));
-    check("dropped", 4, "record 5 where 4 must stand", 3, &|records| drop(records.remove(3)));
-    check("doubled", 5, "record 4 where 5 must stand", 4, &|records| records.insert(4, records[3].clone()));
+    check("swapped", 4, "found record 5 where 4 should be", 3, &|records| records.swap(3, 4));
+    check("dropped", 4, "found record 5 where 4 should be", 3, &|records| drop(records.remove(3)));
+    check("doubled", 5, "found record 4 where 5 should be", 4, &|records| records.insert(4, records[3].clone()));
     // What follows is beyond a checksum; a reader shows it, `verify` does not believe it.
     check("replaced", 5, chain, 9, &|records| {
         records[3][40] ^= 1;
@@ -216,7 +216,7 @@ fn a_forged_end_is_told_by_the_store_and_by_the_head() {
         assert!(told, "{what}: {:?}", journal.recovery());
     };
     check("the last record taken away", "ahead of the log", &|records| drop(records.pop()));
-    check("the last record replaced", "made from another log", &|records| {
+    check("the last record replaced", "belongs to another log", &|records| {
         let last = records.last_mut().unwrap();
         last[40] ^= 1;
         seal(last);

@@ -103,7 +103,7 @@ fn a_store_with_any_file_missing_cut_or_flipped_harms_nothing() {
 fn a_store_of_another_journal_is_not_believed() {
     let (mine, other) = (origin(), anothers());
     copy(&other.path().join("store"), &mine.path().join("store"));
-    assert_eq!(survives(mine.path(), "another's").as_deref(), Some("it was made from another log"));
+    assert_eq!(survives(mine.path(), "another's").as_deref(), Some("it belongs to another log"));
 }
 
 #[test]

@@ -151,7 +151,7 @@ fn things_that_are_no_store_are_moved_out_of_the_way() {
             fs::create_dir(store.join(name)).unwrap();
         });
     }
-    check("a pipe, on which opening waits for ever", "did not end within", &|store| {
+    check("a pipe, on which opening waits for ever", "timed out after", &|store| {
         replace(&store.join("conf"));
         rustix::fs::mkfifoat(rustix::fs::CWD, store.join("conf"), rustix::fs::Mode::RUSR).unwrap();
     });

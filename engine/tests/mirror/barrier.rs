@@ -73,10 +73,7 @@ async fn with_the_mirror_stuck_nothing_is_touched_and_when_it_comes_back_the_run
             assert!(scene.bench.touched().is_empty());
             let progress = handle.progress().await.unwrap();
             assert_eq!(progress.len(), 1, "the read that came before is done: {progress:?}");
-            assert!(
-                progress[0].text.starts_with("waits until the mirror has what is on record: it does not answer"),
-                "{progress:?}"
-            );
+            assert!(progress[0].text.starts_with("waiting for the mirror to catch up: it does not answer"), "{progress:?}");
             let said = std::iter::from_fn(|| updates.try_recv().ok()).any(|update| matches!(update, Update::Progress(_)));
             assert!(said, "whoever watches hears of it");
             let note = signed(run, What::Note { text: "waiting".to_owned() });

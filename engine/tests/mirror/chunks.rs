@@ -99,7 +99,7 @@ fn an_event_of_a_newer_windlass_is_named() {
         let error = events(run(1), &[chunk]).unwrap_err().to_string();
         assert_eq!(error, expect);
     };
-    let newer = "which only a newer windlass knows";
+    let newer = "from a newer windlass";
     check(r#"{"format":1,"seq":7,"at":0,"event":{"MoonRose":{}}}"#, &format!("event 7 is a MoonRose, {newer}"));
     check(r#"{"format":2,"seq":7,"at":0,"event":{"TimerFired":{"command":3}}}"#, &format!("event 7 has format 2, {newer}"));
 }

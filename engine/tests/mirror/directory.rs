@@ -157,7 +157,7 @@ async fn a_mirror_is_a_journal_that_can_be_read_and_says_what_it_is() {
     let vouches = || read_directory(&rig.path("share")).unwrap()[0].required;
     until("it vouches", vouches).await;
     let other = directory(&rig, &disk).open(false).await.unwrap_err();
-    assert!(other.to_string().contains("another windlass writes to it"), "{other}");
+    assert!(other.to_string().contains("another windlass is writing to it"), "{other}");
     stop(following).await;
     let copies = read_directory(&rig.path("share")).unwrap();
     assert_eq!(copies, read_directory(&rig.path("share/j1")).unwrap());
@@ -240,7 +240,7 @@ async fn of_several_mirrors_a_run_is_taken_as_it_went_on_last() {
     }
     let parted = copy("j3", &[event(1, 1), NewEvent { at: windlass_engine::Timestamp::from_micros(7), ..event(1, 2) }]);
     let error = adoptable(&[first, parted]).unwrap_err();
-    assert!(error.to_string().contains("went on in two ways"), "{error}");
+    assert!(error.to_string().contains("continued separately"), "{error}");
 }
 
 fn ended_at(number: u8, seq: u64) -> NewEvent {

@@ -99,7 +99,7 @@ async fn a_mirror_with_another_history_is_refused_and_left_as_it_is() {
     ends(following).await;
     let state = watch.state();
     assert!(state.refused && !watch.is_attached(), "{state:?}");
-    assert!(state.error.unwrap().contains("another history of run"));
+    assert!(state.error.unwrap().contains("differs from this journal's"));
     assert_eq!(shelf.records(), other);
 }
 
@@ -115,7 +115,7 @@ async fn a_mirror_that_is_ahead_is_refused_until_its_events_are_adopted() {
     let (watch, following) = behind.follow(shelf.clone());
     ends(following).await;
     let error = watch.state().error.unwrap();
-    assert!(error.contains("it has 3 events of run") && error.contains("this journal has 1"), "{error}");
+    assert!(error.contains("it has 3 events of run") && error.contains("this journal only 1"), "{error}");
     assert_eq!(shelf.records(), all);
     behind.append(&[event(1, 2), event(1, 3)]);
     let (watch, _following) = behind.follow(shelf);
@@ -135,7 +135,7 @@ async fn a_mirror_that_had_something_and_is_empty_now_is_refused() {
     let watch = follower.watch();
     ends(tokio::spawn(follower.run())).await;
     let error = watch.state().error.unwrap();
-    assert!(error.contains("is it mounted?"), "{error}");
+    assert!(error.contains("is it mounted,"), "{error}");
     assert!(shelf.records().is_empty());
 }
 
@@ -263,6 +263,6 @@ async fn a_mirror_that_knows_of_an_end_that_the_journal_does_not_is_refused() {
     let (watch, following) = rig.follow(shelf.clone());
     ends(following).await;
     let error = watch.state().error.unwrap();
-    assert!(error.contains("has ended, and this journal does not"), "{error}");
+    assert!(error.contains(" has ended there, but is still open in this journal"), "{error}");
     assert_eq!(shelf.gone(), [run(1)], "nothing is let go before it is known to be this journal's");
 }

@@ -9,7 +9,7 @@ async fn a_pause_lets_what_is_in_flight_finish_and_nothing_begin() {
         .with_worker("slow-then-once", async |handle, run| {
             seconds(1).await;
             assert_eq!(tell(&handle, run, What::Pause).await, "");
-            assert_eq!(tell(&handle, run, What::Pause).await, format!("run {run} is paused already, by tester"));
+            assert_eq!(tell(&handle, run, What::Pause).await, format!("run {run:#} is already paused, by tester"));
             seconds(60).await;
             run
         })
@@ -58,7 +58,7 @@ async fn timers_and_retries_wait_for_the_end_of_a_pause() {
             assert_eq!(bench.history(run).matches("ActivityStarted").count(), 0, "{}", bench.history(run));
             assert_eq!(tell(&handle, run, What::Unpause).await, "");
             seconds(61).await;
-            assert_eq!(bench.state(run), "parked: wait 3600 s: not done after 60 s (2 attempts)");
+            assert_eq!(bench.state(run), "parked: wait 3600 s: timed out after 60 s (2 attempts)");
         })
         .await;
 }
@@ -92,10 +92,7 @@ async fn an_approval_holds_for_the_text_that_was_seen() {
     let asked = text_digest("Shall it?");
     assert_eq!(asked.len(), 16);
     let refused = bench.try_tell(run, approve(Some("0123456789abcdef".to_owned()))).unwrap_err().to_string();
-    assert_eq!(
-        refused,
-        format!("gate go of run {run} does not ask what was seen: its text has digest {asked}, not 0123456789abcdef")
-    );
+    assert_eq!(refused, format!("the text of gate go of run {run:#} has changed: its digest is {asked}, not 0123456789abcdef"));
     bench.tell(run, approve(Some(asked.clone()))).await;
     assert_eq!(bench.state(run), r#"completed "tester""#);
     let view = RunView::fold(&bench.records(run)).unwrap();

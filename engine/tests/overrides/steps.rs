@@ -6,7 +6,7 @@ use super::*;
 async fn a_retry_lets_a_parked_step_go_on() {
     let bench = bench();
     let run = bench.start("impatient").await;
-    assert_eq!(bench.state(run), "parked: wait 3600 s: not done after 60 s (2 attempts)");
+    assert_eq!(bench.state(run), "parked: wait 3600 s: timed out after 60 s (2 attempts)");
     bench.world.make_quick();
     bench.override_as(run, retry("wait")).unwrap();
     bench.resume().await;
@@ -76,8 +76,7 @@ async fn a_wait_under_way_begins_anew_and_a_change_under_way_is_left_alone() {
     bench
         .with_worker("slow-then-once", async |handle, run| {
             seconds(1).await;
-            let under_way =
-                format!("an attempt of step #0 (declare-touch: slow) of run {run} is under way and changes the world");
+            let under_way = format!("step #0 (declare-touch: slow) of run {run:#} is running and may change the cluster");
             for what in [retry("0"), skip("0"), mark_done("0", None), mark_done("0", Some("7"))] {
                 let refused = tell(&handle, run, what).await;
                 assert!(refused.starts_with(&under_way), "{refused}");
@@ -97,7 +96,7 @@ async fn a_step_is_skipped_or_attested_with_a_result_that_its_type_can_hold() {
         bench.resume().await;
         let seen = said.map_or_else(|refusal| refusal.to_string(), |()| bench.state(run));
         assert_eq!(
-            (seen.replace(&run.to_string(), "RUN").as_str(), bench.touched()),
+            (seen.replace(&format!("{run:#}"), "RUN").as_str(), bench.touched()),
             (expect, touched.iter().map(ToString::to_string).collect())
         );
     };
@@ -105,7 +104,7 @@ async fn a_step_is_skipped_or_attested_with_a_result_that_its_type_can_hold() {
     check(Mode::HangBefore, skip("once-touch"), "completed 0", &["after"]).await;
     check(Mode::HangBefore, mark_done("0", None), "completed 0", &["after"]).await;
     check(Mode::HangBefore, mark_done("0", Some("7")), "completed 7", &["after"]).await;
-    let bad = "that is no result of step #0 (once-touch: kick) of run RUN: invalid type: string \"x\", expected u32";
+    let bad = "not a valid result of step #0 (once-touch: kick) of run RUN: invalid type: string \"x\", expected u32";
     check(Mode::HangAfter, mark_done("0", Some("\"x\"")), bad, &["kick"]).await;
 }
 
@@ -117,7 +116,7 @@ async fn a_result_that_only_the_world_can_tell_must_be_given() {
     assert_eq!(
         refused,
         format!(
-            "the workflow goes on with the result of step #0 (wait: wait 3600 s) of run {run}, which can't be assumed (invalid \
+            "later steps need the result of step #0 (wait: wait 3600 s) of run {run:#} (invalid \
              type: map, expected u32)"
         )
     );
@@ -144,22 +143,22 @@ async fn an_override_must_name_one_open_step_and_a_reason() {
     let timer = bench.start_and_kill("sleeper").await;
     let check = |run: RunId, what: What, expect: &str| {
         let refused = bench.override_as(run, what).unwrap_err().to_string();
-        assert_eq!(refused.replace(&run.to_string(), "RUN"), expect);
+        assert_eq!(refused.replace(&format!("{run:#}"), "RUN"), expect);
     };
     let open = "#0 (wait: wait 3600 s), #1 (wait: wait 60 s)";
-    check(run, retry("wait"), &format!("wait may mean several open steps of run RUN: {open}"));
+    check(run, retry("wait"), &format!("wait matches several open steps of run RUN: {open}"));
     check(run, retry("7"), &format!("run RUN has no open step 7; open: {open}"));
     check(run, retry("await"), &format!("run RUN has no open step await; open: {open}"));
-    check(run, timeout(0), "an attempt can be given from 1 second to 366 days");
-    check(run, timeout(u64::MAX), "an attempt can be given from 1 second to 366 days");
-    check(run, What::Note { text: " ".to_owned() }, "the note is empty; it is what the logbook is read for");
+    check(run, timeout(0), "a timeout must be between 1 second and 366 days");
+    check(run, timeout(u64::MAX), "a timeout must be between 1 second and 366 days");
+    check(run, What::Note { text: " ".to_owned() }, "the note is empty; it is recorded in the history");
     check(run, What::Note { text: "x".repeat(20_000) }, "the note is longer than 16384 bytes");
     check(run, What::Unpause, "run RUN is not paused");
     let due = "2027-02-14T08:00:10.000Z";
-    check(timer, retry("0"), &format!("step #0 (wait until {due}) of run RUN is a timer; it can't be retried"));
-    check(timer, mark_done("0", None), &format!("step #0 (wait until {due}) of run RUN is a timer; it can't be marked as done"));
+    check(timer, retry("0"), &format!("step #0 (wait until {due}) of run RUN is a timer and can't be retried"));
+    check(timer, mark_done("0", None), &format!("step #0 (wait until {due}) of run RUN is a timer and can't be marked as done"));
     let unsigned = bench.try_tell(run, What::Pause).unwrap_err().to_string();
-    assert_eq!(unsigned, "the reason is empty; it is what the logbook is read for");
+    assert_eq!(unsigned, "the reason is empty; it is recorded in the history");
 }
 
 #[tokio::test(start_paused = true)]
@@ -181,7 +180,7 @@ async fn a_changed_timeout_holds_for_the_attempt_in_flight_and_after_a_restart()
             seconds(1).await;
             let view = RunView::fold(&shorter.records(run)).unwrap();
             let step = view.step(CommandId(0)).unwrap();
-            assert!(step.error.as_ref().unwrap().message.starts_with("not done after 20 s"), "{step:?}");
+            assert!(step.error.as_ref().unwrap().message.starts_with("timed out after 20 s"), "{step:?}");
             assert_eq!(step.timeout, Some(Duration::from_secs(20)));
         })
         .await;
@@ -200,7 +199,7 @@ async fn what_fell_due_while_the_run_was_parked_begins_when_the_cause_is_dealt_w
     bench
         .with_worker("pair", async |handle, run| {
             seconds(1000).await;
-            assert_eq!(bench.state(run), "parked: wait 3600 s: not done after 60 s (2 attempts)");
+            assert_eq!(bench.state(run), "parked: wait 3600 s: timed out after 60 s (2 attempts)");
             bench.world.make_quick();
             assert_eq!(tell(&handle, run, mark_done("0", Some("7"))).await, "");
             seconds(1).await;
@@ -215,6 +214,6 @@ async fn a_retry_gives_a_step_all_of_its_attempts_again() {
     let run = bench.start("impatient").await;
     bench.override_as(run, retry("0")).unwrap();
     bench.resume().await;
-    assert_eq!(bench.state(run), "parked: wait 3600 s: not done after 60 s (2 attempts)");
+    assert_eq!(bench.state(run), "parked: wait 3600 s: timed out after 60 s (2 attempts)");
     assert_eq!(bench.history(run).matches("ActivityStarted").count(), 3, "{}", bench.history(run));
 }

@@ -84,7 +84,7 @@ fn tell_until_refused(story: &mut Story, journal: &mut DiskJournal, chance: &mut
 /// The answer names what could not be done with which file, and the system's reason.
 pub(crate) fn assert_explained(text: &str, what: What, root: &Path, case: &str) {
     let reason = match what {
-        What::Full => "no space left for the journal at",
+        What::Full => "no disk space left for the journal at",
         What::ReadOnly => "Read-only file system",
         What::NoHandles => "Too many open files",
         What::WriteFails | What::SyncFails(_) | What::SyncLies | What::Freeze => "Input/output error",

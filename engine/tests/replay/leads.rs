@@ -177,7 +177,7 @@ fn foreign_waits_are_found() {
         let message = outcome(History::of(workflow));
         assert!(message.contains(expect), "{message}");
     };
-    check("foreign", "pending but asked for nothing");
+    check("foreign", "pending but waits for no command");
     check("keeps-a-waker", "a future that is not from its context");
     check("no-such", "this build has no workflow no-such");
 }

@@ -67,7 +67,7 @@ impl Command {
         }
         let offered = header_text(&parts.headers, header::SEC_WEBSOCKET_PROTOCOL);
         let is_offered = |known: &&&str| offered.split(',').any(|one| one.trim() == **known);
-        let protocol = PROTOCOLS.iter().find(is_offered).copied().ok_or_else(|| bad("no protocol that both sides speak"))?;
+        let protocol = PROTOCOLS.iter().find(is_offered).copied().ok_or_else(|| bad("no subprotocol that both sides support"))?;
         let words = words(parts);
         if words.is_empty() {
             return Err(bad("you must specify at least 1 command for the container"));
@@ -119,13 +119,14 @@ impl Command {
                 Ok(upgraded) => {
                     let mut socket = WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, None).await;
                     let output = output.await.ok().flatten();
-                    let output = output
-                        .unwrap_or_else(|| Output::failed(126, format!("container {} runs no such command\n", self.container)));
+                    let output = output.unwrap_or_else(|| {
+                        Output::failed(126, format!("the simulated container {} does not support this command\n", self.container))
+                    });
                     if let Err(error) = tell(&mut socket, &output).await {
-                        tracing::debug!(%error, "who asked for a command did not hear its end");
+                        tracing::debug!(%error, "failed to send the result of a command");
                     }
                 }
-                Err(error) => tracing::debug!(%error, "a connection was not switched over"),
+                Err(error) => tracing::debug!(%error, "failed to upgrade a connection"),
             }
         });
         reply
@@ -177,7 +178,7 @@ where
     let server = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(theirs), handler).with_upgrades();
     tokio::spawn(async move {
         if let Err(error) = server.await {
-            tracing::debug!(%error, "a connection in memory ended");
+            tracing::debug!(%error, "an in-memory connection failed");
         }
     });
     let (parts, _) = request.into_parts();
@@ -186,7 +187,7 @@ where
         hyper::client::conn::http1::handshake(TokioIo::new(ours)).await.map_err(|_| ConnectionLost::Reset)?;
     tokio::spawn(async move {
         if let Err(error) = connection.with_upgrades().await {
-            tracing::debug!(%error, "a connection in memory ended");
+            tracing::debug!(%error, "an in-memory connection failed");
         }
     });
     let reply = sender.send_request(request).await.map_err(|_| ConnectionLost::Reset)?;

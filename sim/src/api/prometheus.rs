@@ -144,7 +144,7 @@ impl Selector {
         };
         let named = metric.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | ':'));
         if metric.is_empty() || !named {
-            return Err(format!("the simulated Prometheus knows no expression {query:?}"));
+            return Err(format!("the simulated Prometheus does not support the expression {query:?}"));
         }
         Ok(Self { metric: metric.to_owned(), matchers: matchers_of(matchers)? })
     }
@@ -163,7 +163,7 @@ fn matchers_of(text: &str) -> Result<Vec<Matcher>, String> {
         let operators = [("=~", Operator::IsOneOf), ("!~", Operator::IsNoneOf), ("!=", Operator::IsNot), ("=", Operator::Is)];
         let after = after.trim_start();
         let (sign, operator) =
-            operators.into_iter().find(|(sign, _)| after.starts_with(sign)).ok_or("no operator behind a label")?;
+            operators.into_iter().find(|(sign, _)| after.starts_with(sign)).ok_or("no operator after a label")?;
         let quoted = after[sign.len()..].trim_start().strip_prefix('"').ok_or("a value without quotes")?;
         let (value, after) = quoted.split_once('"').ok_or("an unterminated value")?;
         found.push(Matcher { label: label.to_owned(), operator, value: value.to_owned() });
@@ -220,6 +220,6 @@ mod tests {
         check("group(ALERTS{namespace=\"\"})", &labels, Ok(true));
         check("ALERTS{severity=\"warning\"", &labels, Err("unclosed"));
         check("ALERTS{severity=warning}", &labels, Err("quotes"));
-        check("sum(rate(up[5m]))", &labels, Err("knows no expression"));
+        check("sum(rate(up[5m]))", &labels, Err("does not support the expression"));
     }
 }

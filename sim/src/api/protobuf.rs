@@ -83,7 +83,7 @@ const KINDS: &[(&str, &[Field])] = &[
 
 /// Reads a protobuf body as the JSON that it stands for.
 pub(super) fn decode(body: &[u8]) -> Result<Value, ApiError> {
-    let broken = || ApiError::bad_request("the protobuf body is broken");
+    let broken = || ApiError::bad_request("the protobuf body is malformed");
     let envelope = body.strip_prefix(MAGIC).ok_or_else(broken)?;
     let (mut kind, mut version, mut raw) = (String::new(), String::new(), &[][..]);
     for (number, value) in wire(envelope).ok_or_else(broken)? {
@@ -99,7 +99,7 @@ pub(super) fn decode(body: &[u8]) -> Result<Value, ApiError> {
         }
     }
     let Some((_, fields)) = KINDS.iter().find(|(name, _)| *name == kind) else {
-        let message = format!("the simulated server does not read a {kind} in protobuf; send it as JSON, e.g. by kubectl apply");
+        let message = format!("the simulated server does not accept {kind} as protobuf; send JSON, e.g. with kubectl apply");
         return Err(ApiError::new(415, "UnsupportedMediaType", message));
     };
     let mut object = message(fields, raw).ok_or_else(broken)?;

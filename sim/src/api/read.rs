@@ -37,7 +37,10 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
     let page = Page::parse(request)?;
     let selector = selector(request)?;
     refuse_the_future(store, page.at_least)?;
-    let (revision, objects) = store.snapshot(r, target.ns(), page.at)?;
+    let (revision, objects) = match (page.at, selector.narrows(r, target.ns())) {
+        (None, Some(which)) => store.among(r, which),
+        (at, _) => store.snapshot(r, target.ns(), at)?,
+    };
     let past_start = |o: &&Arc<Value>| page.after.as_ref().is_none_or(|after| position(o) > (&after.0, &after.1));
     let mut selected: Vec<Arc<Value>> = objects.iter().filter(past_start).filter(|o| selector.matches(o)).cloned().collect();
     let mut meta = json!({ "resourceVersion": revision.to_string() });

@@ -244,7 +244,7 @@ pub(super) fn parse_body(body: &[u8]) -> Result<Value, ApiError> {
         Ok(value) => return Ok(value),
         Err(error) => error,
     };
-    let text = std::str::from_utf8(body).map_err(|e| ApiError::bad_request(format!("the body is not text: {e}")))?;
+    let text = std::str::from_utf8(body).map_err(|e| ApiError::bad_request(format!("the body is not UTF-8: {e}")))?;
     if text.trim_start().starts_with(['{', '[']) {
         return Err(ApiError::bad_request(format!("couldn't get version/kind; json parse error: {json_error}")));
     }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::store::{ApiError, Resource, resources};
+use crate::store::{Among, ApiError, Resource, resources};
 
 /// Which objects of a collection a client wants.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -63,6 +63,14 @@ impl Selector {
         let labels = &object["metadata"]["labels"];
         self.labels.iter().all(|r| r.matches(labels.get(&r.key).and_then(Value::as_str)))
             && self.fields.iter().all(|t| t.matches(object))
+    }
+
+    /// The few objects that can be selected at all, where an index finds them.
+    pub fn narrows<'a>(&'a self, r: &Resource, ns: Option<&'a str>) -> Option<Among<'a>> {
+        let exact = |pointer: &str| self.fields.iter().find(|t| t.equal && t.pointer == pointer).map(|t| t.value.as_str());
+        let name = exact("/metadata/name").filter(|_| ns.is_some() || !r.namespaced);
+        let node = exact("/spec/nodeName").filter(|_| *r == resources::PODS);
+        name.map(|name| Among::Named(ns, name)).or_else(|| node.map(|node| Among::OnNode(ns, node)))
     }
 
     /// Whether everything is selected.

@@ -469,7 +469,7 @@ pub(super) fn scripted(code: u16, retry_after_seconds: Option<u32>) -> ApiError 
             "Timeout",
             "the server was unable to return a response in the time allotted, but may still be processing the request",
         ),
-        _ => ("", "the simulated server was told to answer so"),
+        _ => ("", "this response was injected by the simulation"),
     };
     let error = ApiError::new(code, reason, message);
     match retry_after_seconds {

@@ -25,7 +25,7 @@ impl Baseline {
         }
         let operator = store.get(&NETWORKS_OPERATOR, None, CLUSTER).map_or(Value::Null, |operator| (*operator).clone());
         if !operator["spec"]["migration"].is_null() || !config["status"]["migration"].is_null() {
-            found.push(Violation("the migration is still asked for".to_owned()));
+            found.push(Violation("the migration is still requested".to_owned()));
         }
         for plugin in NetworkPlugin::ALL.into_iter().filter(|plugin| *plugin != to) {
             let (namespace, set) = plugin.daemon_set();

@@ -1,6 +1,7 @@
 //! Disruption budgets: how many pods may be evicted now.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
@@ -32,8 +33,12 @@ impl Controller for Budgets {
     fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
         let sets = cx.news.keys(&PDBS).chain(cx.news.keys(&REPLICASETS));
         let touched: BTreeSet<&str> = cx.news.pods.iter().chain(sets).map(|(ns, _)| ns.as_str()).collect();
-        let all = !std::mem::replace(&mut self.has_looked, true);
-        for budget in cx.store.list(&PDBS).iter().filter(|budget| all || touched.contains(namespace(budget))) {
+        let budgets: Vec<Arc<Value>> = if std::mem::replace(&mut self.has_looked, true) {
+            touched.into_iter().flat_map(|ns| cx.store.list_in(&PDBS, ns)).collect()
+        } else {
+            cx.store.list(&PDBS)
+        };
+        for budget in &budgets {
             let ns = namespace(budget);
             let selector = &budget["spec"]["selector"];
             let pods: Vec<&Pod> = cx

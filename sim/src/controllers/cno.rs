@@ -85,7 +85,7 @@ impl Cno {
     /// Lets operators fail while nodes run different plugins, and recover some time after all run the same.
     fn follow_nodes(&mut self, cx: &mut Cx<'_>) {
         let running = Network::read(cx.store).running;
-        let split = cx.mirror.nodes.keys().any(|node| cx.shared.plugins.get(node).is_some_and(|plugin| *plugin != running));
+        let split = cx.shared.plugins.iter().any(|(node, plugin)| *plugin != running && cx.mirror.nodes.contains_key(node));
         let talk = match self.talk {
             Talk::All | Talk::Recovering(_) if split => Talk::Split,
             Talk::Split if !split => Talk::Recovering(cx.in_seconds(self.rng.range(RECOVERS_IN))),
@@ -197,7 +197,7 @@ fn apply(cx: &mut Cx<'_>, config: &Value, wish: &Wish) {
 
 fn say_undone(done: Result<(), ApiError>) {
     if let Err(error) = done {
-        tracing::debug!(%error, "not all that leaves the cluster is as the network operator would have it");
+        tracing::debug!(%error, "failed to migrate or delete egress objects");
     }
 }
 
@@ -206,7 +206,7 @@ fn exchange(cx: &Cx<'_>, was: NetworkPlugin, plugin: NetworkPlugin) {
     cx.modify(&NETWORKS_OPERATOR, None, CLUSTER, |o| o["spec"]["defaultNetwork"]["type"] = json!(plugin.name()));
     let (namespace, set) = was.daemon_set();
     if cx.store.delete(&DAEMONSETS, Some(namespace), set, &Preconditions::default()).is_err() {
-        tracing::debug!(namespace, set, "the old plugin's daemons were gone already");
+        tracing::debug!(namespace, set, "the old plugin's daemons were already gone");
     }
     let (namespace, set) = plugin.daemon_set();
     cx.create(

@@ -157,7 +157,7 @@ impl Daemons {
 
 fn delete(cx: &Cx<'_>, (ns, name): &PodKey) {
     if cx.store.delete(&PODS, Some(ns), name, &Preconditions::default()).is_err() {
-        tracing::debug!(ns, name, "a daemon's pod was gone already");
+        tracing::debug!(ns, name, "a daemon's pod was already gone");
     }
 }
 

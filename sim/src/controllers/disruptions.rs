@@ -295,7 +295,7 @@ fn end(cx: &mut Cx<'_>, fault: &WorldFault) {
         WorldFault::DrainBlocked { node, .. } => {
             let budget = blocker(&node_name(node)).name;
             if cx.store.delete(&PDBS, Some(LEGACY), &budget, &Preconditions::default()).is_err() {
-                tracing::debug!(budget, "the budget that blocked a drain was gone already");
+                tracing::debug!(budget, "the budget that blocked a drain was already gone");
             }
         }
         WorldFault::NodeCordoned { node, .. } => {

@@ -145,8 +145,8 @@ fn supported_skew(major: u64, minor: u64) -> u64 {
 fn kubelets(cx: &Cx<'_>, version: &Version) -> Option<Said> {
     let api = kubernetes(ordinal(version));
     let behind = |limit: u64| -> Vec<&str> {
-        let old = |node: &&std::sync::Arc<Value>| kubelet_minor(node).is_some_and(|kubelet| api.saturating_sub(kubelet) > limit);
-        cx.mirror.nodes.values().filter(old).map(|node| name(node)).collect()
+        let old = cx.mirror.facts.values().filter(|node| node.kubelet.is_some_and(|kubelet| api.saturating_sub(kubelet) > limit));
+        old.map(|node| node.name.as_str()).collect()
     };
     let unsupported = behind(supported_skew(version.major, version.minor));
     let at_the_limit = behind(supported_skew(version.major, version.minor + 1) - 1);
@@ -180,11 +180,6 @@ fn listed(nodes: &[&str]) -> String {
         }
         _ => format!("{} nodes", nodes.len()),
     }
-}
-
-/// The minor version of a node's kubelet, from `v1.29.10+67d3387`.
-pub(super) fn kubelet_minor(node: &Value) -> Option<u64> {
-    text(node, "/status/nodeInfo/kubeletVersion").split('.').nth(1)?.parse().ok()
 }
 
 #[cfg(test)]

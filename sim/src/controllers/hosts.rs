@@ -11,7 +11,7 @@ use crate::rng::Rng;
 use crate::store::Preconditions;
 use crate::store::resources::{MACHINECONFIGS, NODENETWORKCONFIGURATIONPOLICIES, NODENETWORKSTATES, NODES, PODS};
 use crate::world::graph::Release;
-use crate::world::json::{Said, annotation, label, set_condition, text};
+use crate::world::json::{Said, annotation, set_condition, text};
 use crate::world::network::Network;
 use crate::world::nodes::{beat, install, kubelet_conditions, mco};
 use crate::world::pools::prepared_for;
@@ -26,8 +26,6 @@ const TOLERATION: TimeDelta = TimeDelta::seconds(300);
 const FAILOVER: TimeDelta = TimeDelta::seconds(150);
 /// How long a host takes to end what runs on it, before its kernel starts anew.
 const SHUTDOWN: TimeDelta = TimeDelta::seconds(30);
-/// The label of control-plane nodes.
-const MASTER: &str = "node-role.kubernetes.io/master";
 /// The spread of reboot times.
 const SIGMA: f64 = 0.3;
 
@@ -166,16 +164,15 @@ impl Kubelets {
     fn follow_api(&mut self, cx: &mut Cx<'_>) {
         let single = cx.shared.shape.control_plane == 1;
         let takes = single || cx.shared.shape.api_outage_on_master_reboot;
-        let is_master = |node: &String| cx.mirror.nodes.get(node).is_some_and(|n| label(n, MASTER).is_some());
         let away = |host: &Host| match host {
             Host::Down(outage) => matches!(outage.cause, Cause::Reboot(_)) && (single || cx.now < outage.since + FAILOVER),
             Host::Starting { .. } => single,
             Host::Up | Host::Stranded => false,
         };
-        let masters = || cx.shared.hosts.iter().filter(|(node, _)| is_master(node));
+        let masters = || cx.mirror.masters.iter().filter_map(|node| cx.shared.hosts.get(node));
         // Without most of its members, etcd answers nobody.
-        let down = masters().filter(|(_, host)| matches!(host, Host::Down(outage) if outage.is_off())).count();
-        let away = (takes && masters().any(|(_, host)| away(host))) || down * 2 > masters().count() || cx.shared.board.api_away();
+        let down = masters().filter(|host| matches!(host, Host::Down(outage) if outage.is_off())).count();
+        let away = (takes && masters().any(away)) || down * 2 > masters().count() || cx.shared.board.api_away();
         if away == self.api_away {
             return;
         }
@@ -362,7 +359,7 @@ fn evict_all(cx: &Cx<'_>, node: &str) {
     for ((ns, name), pod) in cx.mirror.pods_on(node) {
         let leaves = pod.evictable() && !tolerates_for_ever(&pod.object);
         if leaves && !pod.terminating && cx.store.delete(&PODS, Some(ns), name, &Preconditions::default()).is_err() {
-            tracing::debug!(ns, name, "a pod of an unreachable node was gone already");
+            tracing::debug!(ns, name, "a pod of an unreachable node was already gone");
         }
     }
 }
@@ -381,7 +378,7 @@ fn collect_pods(cx: &Cx<'_>, node: &str) {
     let removal = crate::store::Removal { grace_seconds: Some(0), ..Default::default() };
     for ((ns, name), _) in cx.mirror.pods_on(node) {
         if cx.store.delete_with(&PODS, Some(ns), name, &removal).is_err() {
-            tracing::debug!(ns, name, "a pod of a removed node was gone already");
+            tracing::debug!(ns, name, "a pod of a removed node was already gone");
         }
     }
 }

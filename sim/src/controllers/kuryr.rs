@@ -67,7 +67,7 @@ impl Kuryr {
         }
         cx.modify(&KURYRPORTS, Some(&key.0), &key.1, |port| port["metadata"]["finalizers"] = json!([]));
         if cx.store.delete(&KURYRPORTS, Some(&key.0), &key.1, &Preconditions::default()).is_err() {
-            tracing::debug!(ns = key.0, name = key.1, "a pod's port was gone already");
+            tracing::debug!(ns = key.0, name = key.1, "a pod's port was already gone");
         }
     }
 

@@ -1,6 +1,7 @@
 //! Machines: health checks that delete them, and machine sets that replace them.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
@@ -27,11 +28,13 @@ pub(super) struct Machines {
     joining: BTreeMap<String, DateTime<Utc>>,
     /// Machines that a health check deleted.
     remediated: Vec<String>,
+    /// Whether every machine was looked at once.
+    has_looked: bool,
 }
 
 impl Machines {
     pub(super) fn new(rng: Rng) -> Self {
-        Self { rng, leaving: BTreeMap::new(), joining: BTreeMap::new(), remediated: vec![] }
+        Self { rng, leaving: BTreeMap::new(), joining: BTreeMap::new(), remediated: vec![], has_looked: false }
     }
 }
 
@@ -45,10 +48,11 @@ impl Controller for Machines {
     }
 
     fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
-        let machines = cx.store.list(&MACHINES);
-        let check = self.check_health(cx, &machines.iter().map(|m| &**m).collect::<Vec<_>>());
-        for machine in &machines {
-            self.follow(cx, machine);
+        let check = self.check_health(cx);
+        if !std::mem::replace(&mut self.has_looked, true) || cx.news.of(&MACHINES) {
+            for machine in cx.store.list(&MACHINES) {
+                self.follow(cx, &machine);
+            }
         }
         self.leave(cx);
         if cx.news.of(&MACHINES) || cx.news.of(&MACHINESETS) {
@@ -61,17 +65,19 @@ impl Controller for Machines {
 
 impl Machines {
     /// Deletes machines whose node has been unhealthy for too long; returns when the next one will have been.
-    fn check_health(&mut self, cx: &mut Cx<'_>, machines: &[&Value]) -> Option<DateTime<Utc>> {
+    fn check_health(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
         let mut due = None;
-        for check in cx.store.list(&MACHINEHEALTHCHECKS) {
-            if has_annotation(&check, HEALTH_CHECK_PAUSED) {
-                continue;
-            }
-            let watched: Vec<&&Value> =
+        let checks = cx.store.list(&MACHINEHEALTHCHECKS);
+        let active = checks.iter().filter(|check| !has_annotation(check, HEALTH_CHECK_PAUSED));
+        // Nobody asks for machines whose nodes are well.
+        let any_unwell = cx.mirror.facts.values().any(|node| !node.ready);
+        for check in active.filter(|_| any_unwell) {
+            let machines = cx.store.list(&MACHINES);
+            let watched: Vec<&Arc<Value>> =
                 machines.iter().filter(|m| selects(&check["spec"]["selector"], &m["metadata"]["labels"])).collect();
             let unhealthy: Vec<(&Value, DateTime<Utc>)> =
-                watched.iter().filter_map(|m| Some((**m, unhealthy_from(cx, &check, m)?))).collect();
-            if unhealthy.len() > most_unhealthy(&check, watched.len()) {
+                watched.iter().filter_map(|m| Some((&***m, unhealthy_from(cx, check, m)?))).collect();
+            if unhealthy.len() > most_unhealthy(check, watched.len()) {
                 // Too many at once looks like the network; the check waits until a person or time has helped.
                 continue;
             }
@@ -112,7 +118,7 @@ impl Machines {
             let Some(object) = cx.store.get(&MACHINES, Some(MACHINE_API), &machine) else { continue };
             let node = text(&object, "/status/nodeRef/name");
             if !node.is_empty() && cx.store.delete(&NODES, None, node, &Preconditions::default()).is_err() {
-                tracing::debug!(node, "the node of a deleted machine was gone already");
+                tracing::debug!(node, "the node of a deleted machine was already gone");
             }
             cx.modify(&MACHINES, Some(MACHINE_API), &machine, |m| m["metadata"]["finalizers"] = json!([]));
         }
@@ -124,9 +130,8 @@ impl Machines {
         for set in cx.store.list(&MACHINESETS) {
             let wanted = set["spec"]["replicas"].as_u64().unwrap_or(0);
             let selector = &set["spec"]["selector"];
-            let alive = |m: &&std::sync::Arc<Value>| {
-                selects(selector, &m["metadata"]["labels"]) && !m["metadata"]["deletionTimestamp"].is_string()
-            };
+            let alive =
+                |m: &&Arc<Value>| selects(selector, &m["metadata"]["labels"]) && !m["metadata"]["deletionTimestamp"].is_string();
             let have = machines.iter().filter(alive).count() as u64;
             for _ in have..wanted {
                 self.provision(cx, &set);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use super::node_facts::NodeFacts;
 use super::scheduler::{Amount, Load};
 use crate::store::resources::{NODES, PODS};
 use crate::store::{Change, ChangeKind, Resource, Store};
@@ -89,6 +90,10 @@ impl News {
 pub(super) struct Mirror {
     revision: u64,
     pub(super) nodes: BTreeMap<String, Arc<Value>>,
+    /// The same nodes.
+    pub(super) facts: BTreeMap<String, NodeFacts>,
+    /// Those of them that are control-plane nodes.
+    pub(super) masters: BTreeSet<String>,
     pods: BTreeMap<PodKey, Pod>,
     by_node: BTreeMap<String, BTreeSet<PodKey>>,
     loads: BTreeMap<String, Load>,
@@ -160,7 +165,7 @@ impl Mirror {
         }
         for node in store.list(&NODES) {
             news.nodes.insert(name(&node).to_owned());
-            self.nodes.insert(name(&node).to_owned(), node);
+            self.put_node(node);
         }
         for pod in store.list(&PODS) {
             self.put_pod(&pod, news);
@@ -175,8 +180,10 @@ impl Mirror {
             news.nodes.insert(node.clone());
             if gone {
                 self.nodes.remove(&node);
+                self.facts.remove(&node);
+                self.masters.remove(&node);
             } else {
-                self.nodes.insert(node, change.object.clone());
+                self.put_node(change.object.clone());
             }
         } else if change.resource == PODS {
             self.drop_pod(&key(&change.object), news);
@@ -184,6 +191,18 @@ impl Mirror {
                 self.put_pod(&change.object, news);
             }
         }
+    }
+
+    fn put_node(&mut self, object: Arc<Value>) {
+        let facts = NodeFacts::read(&object);
+        let name = facts.name.clone();
+        if facts.is_master {
+            self.masters.insert(name.clone());
+        } else {
+            self.masters.remove(&name);
+        }
+        self.facts.insert(name.clone(), facts);
+        self.nodes.insert(name, object);
     }
 
     fn put_pod(&mut self, object: &Arc<Value>, news: &mut News) {

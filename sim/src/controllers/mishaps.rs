@@ -181,6 +181,6 @@ fn delete_machine(cx: &mut Cx<'_>, node: &str) {
     let untouched = !machine["metadata"]["deletionTimestamp"].is_string();
     match cx.store.delete(&MACHINES, Some(MACHINE_API), name(machine), &Preconditions::default()) {
         Ok(_) if untouched => cx.shared.board.note_deleted(name(machine)),
-        Ok(_) | Err(_) => tracing::debug!(node, "the machine was gone or going already"),
+        Ok(_) | Err(_) => tracing::debug!(node, "the machine was already gone or being deleted"),
     }
 }

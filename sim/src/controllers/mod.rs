@@ -21,6 +21,7 @@ mod mco;
 mod mirror;
 mod mishaps;
 mod namespaces;
+mod node_facts;
 mod remediation;
 mod replicas;
 mod scheduler;
@@ -132,7 +133,7 @@ impl Cx<'_> {
         match self.store.modify(r, ns, name, f) {
             Ok(object) => Some(object),
             Err(error) => {
-                tracing::debug!(%error, "a controller's write found no object");
+                tracing::debug!(%error, "a controller's write failed");
                 None
             }
         }
@@ -327,7 +328,7 @@ impl Controllers {
                 return self.slots.iter().fold(None, |next, slot| earlier(next, slot.due));
             }
         }
-        tracing::error!("controllers chase each other without end");
+        tracing::error!("controllers keep triggering each other");
         Some(self.store.clock().now() + TimeDelta::seconds(1))
     }
 

@@ -92,7 +92,7 @@ impl Replicas {
         }
         for key in surplus(&alive, wanted) {
             if cx.store.delete(&PODS, Some(&key.0), &key.1, &Preconditions::default()).is_err() {
-                tracing::debug!(pod = key.1, "a surplus pod was gone already");
+                tracing::debug!(pod = key.1, "a surplus pod was already gone");
             }
         }
         let ready = alive.iter().filter(|(_, p)| p.ready).count();

@@ -127,12 +127,13 @@ impl Scheduler {
         let mut best: Option<((usize, u64), &String)> = None;
         for (name, node) in &cx.mirror.nodes {
             let load = self.load(cx, name);
-            let crowded = self.keeps_away(cx, ns, name, pod);
-            if !takes((name, node), load, pod, (home.as_deref(), crowded), &mut refused) {
+            let rank = (siblings.iter().filter(|n| *n == name).count(), load.pods);
+            // Why a node refuses is told only where all do.
+            if best.is_some_and(|(least, _)| rank >= least) {
                 continue;
             }
-            let rank = (siblings.iter().filter(|n| *n == name).count(), load.pods);
-            if best.is_none_or(|(least, _)| rank < least) {
+            let crowded = self.keeps_away(cx, ns, name, pod);
+            if takes((name, node), load, pod, (home.as_deref(), crowded), &mut refused) {
                 best = Some((rank, name));
             }
         }

@@ -98,7 +98,7 @@ impl VirtualMachines {
                     m["status"]["phase"] = json!("Succeeded");
                 });
                 if cx.store.delete(&PODS, Some(&migration.source.0), &migration.source.1, &Preconditions::default()).is_err() {
-                    tracing::debug!(pod = migration.source.1, "the pod that a machine left was gone already");
+                    tracing::debug!(pod = migration.source.1, "the old pod of a virtual machine was already gone");
                 }
                 return true;
             }

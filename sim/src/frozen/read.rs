@@ -56,7 +56,7 @@ fn read_text(path: &Path) -> Result<String, Fault> {
     // A pipe says nothing of its length, and a device may have no end.
     File::open(path).map_err(unreadable)?.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(unreadable)?;
     if bytes.len() as u64 > MAX_BYTES {
-        return Err(Fault::new(format!("it has more than {MAX_BYTES} bytes"), "leave out kinds that no update looks at"));
+        return Err(Fault::new(format!("it has more than {MAX_BYTES} bytes"), "leave out kinds that do not matter for updates"));
     }
     String::from_utf8(bytes).map_err(|error| Fault::new(error.utf8_error().to_string(), WRITE_IT))
 }
@@ -73,8 +73,8 @@ fn cluster(text: &str) -> Result<FrozenCluster, Fault> {
             check(place, resource, &object)?;
             let key = (resource.group, resource.plural, namespace(&object).to_owned(), name(&object).to_owned());
             if let Some(first) = places.insert(key, place) {
-                let first = line(text, first).map_or_else(String::new, |line| format!(", first in line {line}"));
-                return Err(Fault::at(place, format!("{} is there twice{first}", named(&object)), CORRECT_IT));
+                let first = line(text, first).map_or_else(String::new, |line| format!(", first on line {line}"));
+                return Err(Fault::at(place, format!("{} appears twice{first}", named(&object)), CORRECT_IT));
             }
             cluster.objects.push((resource, object));
         }
@@ -124,7 +124,7 @@ fn entries(document: usize, mut content: Value) -> Result<Vec<(Place, Value)>, F
 fn resource(place: Place, object: &Value) -> Result<Option<&'static Resource>, Fault> {
     for field in ["apiVersion", "kind"] {
         if text(object, &format!("/{field}")).is_empty() {
-            return Err(Fault::at(place, format!("this is no Kubernetes object: it has no {field}"), CORRECT_IT));
+            return Err(Fault::at(place, format!("this is not a Kubernetes object: it has no {field}"), CORRECT_IT));
         }
     }
     Ok(served_as(text(object, "/apiVersion"), text(object, "/kind")))
@@ -140,7 +140,7 @@ fn check(place: Place, resource: &Resource, object: &Value) -> Result<(), Fault>
     }
     for part in ["spec", "status"] {
         if object.get(part).is_some_and(|part| !part.is_object() && !part.is_null()) {
-            return Err(Fault::at(place, format!("{}: {part} is no mapping", named(object)), CORRECT_IT));
+            return Err(Fault::at(place, format!("{}: {part} is not a mapping", named(object)), CORRECT_IT));
         }
     }
     check_object(resource, object).map_err(|error| Fault::at(place, error.message, CORRECT_IT))

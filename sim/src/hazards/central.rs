@@ -8,37 +8,37 @@ use crate::world::shape::ClusterShape;
 pub(super) const ALL: &[Hazard] = &[
     Hazard {
         number: 50,
-        title: "the version deletes the databases of whoever lists fewer servers than addresses",
+        title: "this Kube-OVN version deletes databases that list fewer servers than NODE_IPS",
         apply: |shape| kube_ovn(shape).version = "1.15.9".into(),
         scenario: calm,
     },
     Hazard {
         number: 51,
-        title: "a member is down when another one shall go",
+        title: "a member is down while another one is to be removed",
         apply: plain,
         scenario: || of(51, vec![WorldFault::NodeSilent { when: When::default(), node: member(1), minutes: None }]),
     },
     Hazard {
         number: 52,
-        title: "another actor takes a member out and in again, under another id",
+        title: "someone else removes a member and adds it again, with a new server id",
         apply: plain,
         scenario: || of(52, vec![WorldFault::RaftRejoins { when: after(5.1), node: member(2) }]),
     },
     Hazard {
         number: 53,
-        title: "a node has the files of a membership that ended",
+        title: "a node still has database files of an earlier membership",
         apply: |shape| kube_ovn(shape).stale_files = true,
         scenario: calm,
     },
     Hazard {
         number: 54,
-        title: "all members are away at once",
+        title: "all members are unreachable at the same time",
         apply: plain,
         scenario: || of(54, (0..3).map(|n| silent(n, 4.0)).collect()),
     },
     Hazard {
         number: 55,
-        title: "nobody is elected for a while",
+        title: "no leader is elected for a while",
         apply: plain,
         scenario: || {
             let cut = |n| WorldFault::RaftCut { when: When::default(), node: member(n), minutes: Some(30.0) };
@@ -47,25 +47,25 @@ pub(super) const ALL: &[Hazard] = &[
     },
     Hazard {
         number: 56,
-        title: "the labels of the leaders stand on a pod that leads nothing",
+        title: "the leader labels are on a pod that is not a leader",
         apply: |shape| kube_ovn(shape).stale_leader_labels = true,
         scenario: calm,
     },
     Hazard {
         number: 57,
-        title: "both databases list a server of a node that is gone",
+        title: "both databases list the server of a node that no longer exists",
         apply: |shape| kube_ovn(shape).ghost = true,
         scenario: calm,
     },
     Hazard {
         number: 58,
-        title: "the pods of ovs-ovn take up new addresses only when somebody deletes them",
+        title: "the pods of ovs-ovn use new addresses only after they are deleted",
         apply: |shape| kube_ovn(shape).version = "1.11.0".into(),
         scenario: calm,
     },
     Hazard {
         number: 61,
-        title: "a server answers no command any more",
+        title: "a server no longer answers commands",
         apply: plain,
         scenario: || of(61, vec![WorldFault::RaftHangs { when: When::default(), node: member(1), minutes: Some(30.0) }]),
     },

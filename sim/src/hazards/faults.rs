@@ -73,7 +73,7 @@ fn not_shown(number: u8) -> ScenarioError {
     let why = match UNSEEN.iter().chain(&KUBE_OVN_UNSEEN).find(|(known, _)| *known == number) {
         Some((_, reason)) => (*reason).to_owned(),
         None => format!(
-            "there are {}",
+            "name one of {}",
             all().chain(NETWORK).chain(KUBE_OVN).map(|hazard| format!("F{}", hazard.number)).collect::<Vec<_>>().join(", ")
         ),
     };
@@ -103,9 +103,9 @@ mod tests {
         check("calm", Ok(("calm", 0)));
         check("F1, f7", Ok(("F1,F7", 2)));
         check("F7,harsh", Ok(("harsh,F7", 9)));
-        check("F17", Err("every step stands in the journal"));
-        check("F99", Err("there are F1, F2, "));
-        check("F1,no-such-file", Err("calm, harsh, clock-jump; or a hazard: F1 to F61"));
+        check("F17", Err("records every step before it starts"));
+        check("F99", Err("name one of F1, F2, "));
+        check("F1,no-such-file", Err("(calm, harsh, clock-jump) or a hazard (F1 to F61)"));
         check(&format!("F1,{file}"), Err("node worker/7"));
     }
 }

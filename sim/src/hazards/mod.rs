@@ -31,13 +31,10 @@ pub const ALL: &[&[Hazard]] = &[nodes::ALL, updates::ALL];
 
 /// The other numbers, each with the reason why neither a preflight nor a watchdog can see it.
 pub const UNSEEN: [(u8, &str); 4] = [
-    (16, "a tool that drains the node it runs on: windlass is no pod of the cluster that it works on"),
-    (
-        17,
-        "an update job that is lost with its state: there is no such job, and every step stands in the journal before it begins",
-    ),
-    (24, "a refused change of the target in the middle of a hop: windlass asks for each release once and never changes its mind"),
-    (34, "an alert that the tool itself raises: only a configured Prometheus tells of alerts, and a default cluster has none"),
+    (16, "a tool that drains the node it runs on: windlass does not run in the cluster that it updates"),
+    (17, "an update job that is lost with its state: windlass has no such job, and records every step before it starts"),
+    (24, "a target change that is refused during an update: windlass requests each release once and never changes the target"),
+    (34, "an alert that the tool itself triggers: alerts need a configured Prometheus, and a default cluster has none"),
 ];
 
 /// Those of a Kube-OVN cluster, by number; each makes the cluster one.
@@ -50,10 +47,10 @@ pub const NETWORK: &[Hazard] = network::ALL;
 pub const KUBE_OVN_UNSEEN: [(u8, &str); 2] = [
     (
         59,
-        "a controller that goes on asking a leader that is gone: only its own log tells, and after each change of members windlass \
-         tells every controller the new addresses, which starts it anew",
+        "a controller that keeps connecting to a leader that is gone: only its own log shows it, and after each change of \
+         members windlass gives every controller the new addresses, which restarts it",
     ),
-    (60, "a restored database that is not the one that was lost: windlass restores nothing, it keeps copies"),
+    (60, "a restored database that is not the one that was lost: windlass does not restore databases, it only keeps copies"),
 ];
 
 /// The hazards of node rollouts and updates in the order of their numbers.

@@ -8,16 +8,16 @@ use crate::world::egress::LOST;
 use crate::world::shape::{ClusterShape, NetworkPlugin};
 
 pub(super) const ALL: &[Hazard] = &[
-    Hazard { number: 36, title: "a live migration is under way", apply: live_migration, scenario: calm },
+    Hazard { number: 36, title: "a live migration is in progress", apply: live_migration, scenario: calm },
     Hazard {
         number: 37,
-        title: "somebody takes the migration back while nodes are prepared for it",
+        title: "someone cancels the migration while nodes are being prepared for it",
         apply: of_sdn,
         scenario: || of(37, vec![WorldFault::MigrationTakenBack { when: When::default() }]),
     },
     Hazard {
         number: 38,
-        title: "a pool is paused, and its nodes would never be prepared",
+        title: "a pool is paused, so its nodes would never be prepared",
         apply: |shape| {
             of_sdn(shape);
             for pool in shape.pools.iter_mut().filter(|pool| pool.name == "worker") {
@@ -29,34 +29,34 @@ pub(super) const ALL: &[Hazard] = &[
     Hazard { number: 39, title: "multus is never rolled out", apply: slow_multus, scenario: calm },
     Hazard {
         number: 40,
-        title: "the API is away for most of an hour when the nodes reboot",
+        title: "the API is unavailable for most of an hour while the nodes reboot",
         apply: of_sdn,
         scenario: || of(40, vec![WorldFault::ApiAway { when: after_switch(8.0), minutes: 45.0 }]),
     },
     Hazard {
         number: 41,
-        title: "a pool begins to roll between the switch and the reboots, and evicted pods find no network",
+        title: "a pool starts a rollout between the switch and the reboots, and evicted pods get no network",
         apply: of_sdn,
         scenario: || of(41, vec![WorldFault::MachineConfigAdded { when: after_switch(0.5), pool: "worker".into() }]),
     },
-    Hazard { number: 42, title: "a policy of the hosts' network holds the default route", apply: host_policy, scenario: calm },
+    Hazard { number: 42, title: "a host network policy (nmstate) manages the default route", apply: host_policy, scenario: calm },
     Hazard { number: 43, title: "the old plugin's namespace stays Terminating", apply: kept_namespace, scenario: calm },
     Hazard {
         number: 44,
-        title: "pods of a node find no network after the reboots",
+        title: "pods on a node get no network after the reboots",
         apply: of_sdn,
         scenario: || of(44, vec![WorldFault::PodsStranded { when: When::default(), node: "worker/0".into() }]),
     },
     Hazard {
         number: 45,
-        title: "services have the addresses that the new plugin takes for itself",
+        title: "the service network overlaps with addresses that the new plugin uses itself",
         apply: overlap,
         scenario: calm,
     },
-    Hazard { number: 46, title: "an egress IP and an egress firewall are lost on the way", apply: lost_egress, scenario: calm },
+    Hazard { number: 46, title: "an egress IP and an egress firewall are not migrated", apply: lost_egress, scenario: calm },
     Hazard {
         number: 47,
-        title: "a load balancer of Kuryr's goes into ERROR when it is deleted",
+        title: "a load balancer of Kuryr goes into ERROR when it is deleted",
         apply: |shape| {
             shape.suit_kuryr();
             shape.kuryr.stubborn_balancer = true;
@@ -65,7 +65,7 @@ pub(super) const ALL: &[Hazard] = &[
     },
     Hazard {
         number: 48,
-        title: "the object that names a network of Kuryr's was deleted, and the network was not",
+        title: "the object that refers to a network of Kuryr was deleted, but the network was not",
         apply: |shape| {
             shape.suit_kuryr();
             shape.kuryr.forgotten_network = true;

@@ -10,18 +10,23 @@ use crate::world::shape::ClusterShape;
 pub(super) const ALL: &[Hazard] = &[
     Hazard {
         number: 1,
-        title: "a disruption budget holds a drain for hours",
+        title: "a disruption budget blocks a drain for hours",
         apply: as_usual,
         scenario: || {
             let blocked = |when, minutes| WorldFault::DrainBlocked { when, node: "worker/0".into(), minutes };
             of(1, vec![blocked(on(2, 30.0), Some(300.0))])
         },
     },
-    Hazard { number: 2, title: "two budgets on one pod: its eviction fails for ever", apply: two_budgets, scenario: calm },
-    Hazard { number: 3, title: "a node waits for a rendered config that is gone", apply: config_gone, scenario: calm },
+    Hazard {
+        number: 2,
+        title: "a pod has two disruption budgets, so it can never be evicted",
+        apply: two_budgets,
+        scenario: calm,
+    },
+    Hazard { number: 3, title: "a node needs a rendered config that no longer exists", apply: config_gone, scenario: calm },
     Hazard {
         number: 4,
-        title: "a person's cordon uses up what may be unavailable",
+        title: "a manually cordoned node uses up maxUnavailable",
         apply: as_usual,
         scenario: || {
             of(4, vec![WorldFault::NodeCordoned { when: When::default(), node: "worker/1".into(), minutes: Some(600.0) }])
@@ -29,7 +34,7 @@ pub(super) const ALL: &[Hazard] = &[
     },
     Hazard {
         number: 5,
-        title: "a pool stays paused while the kubelets' signer comes to its end",
+        title: "a pool is paused, and kube-apiserver-to-kubelet-signer expires soon",
         apply: |shape| {
             shape.signer_days = 20;
             for pool in shape.pools.iter_mut().filter(|pool| pool.name == "worker") {
@@ -52,7 +57,7 @@ pub(super) const ALL: &[Hazard] = &[
     },
     Hazard {
         number: 8,
-        title: "a node has no room for the new images",
+        title: "a node has no disk space for the new images",
         apply: as_usual,
         scenario: || {
             let when = When::default();
@@ -61,7 +66,7 @@ pub(super) const ALL: &[Hazard] = &[
     },
     Hazard {
         number: 9,
-        title: "a kubelet's certificate request waits for approval",
+        title: "a kubelet's certificate signing request is pending",
         apply: as_usual,
         scenario: || {
             of(9, vec![WorldFault::SigningRequestPending { when: When::default(), node: "worker/1".into(), minutes: None }])
@@ -80,13 +85,13 @@ pub(super) const ALL: &[Hazard] = &[
     Hazard { number: 12, title: "a node is in two custom pools", apply: two_pools, scenario: calm },
     Hazard {
         number: 13,
-        title: "a machine config is added in the middle of the update",
+        title: "a machine config is added during the update",
         apply: as_usual,
         scenario: || of(13, vec![WorldFault::MachineConfigAdded { when: on(2, 55.0), pool: "master".into() }]),
     },
     Hazard {
         number: 14,
-        title: "the machine under a node is deleted during the update",
+        title: "the machine of a node is deleted during the update",
         apply: as_usual,
         scenario: || {
             let node = || "worker/1".to_owned();
@@ -108,7 +113,7 @@ pub(super) const ALL: &[Hazard] = &[
     },
     Hazard {
         number: 18,
-        title: "another actor uncordons a node while it is drained",
+        title: "someone else uncordons a node while it is being drained",
         apply: as_usual,
         scenario: || {
             let node = || "worker/0".to_owned();

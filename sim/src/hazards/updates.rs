@@ -15,11 +15,16 @@ pub(super) const ALL: &[Hazard] = &[
         scenario: calm,
     },
     Hazard { number: 20, title: "an installed operator does not support the release", apply: operator_too_old, scenario: calm },
-    Hazard { number: 21, title: "the channel offers no way", apply: no_way, scenario: calm },
-    Hazard { number: 22, title: "the newest release in between has no way on", apply: as_usual, scenario: calm },
+    Hazard { number: 21, title: "the channel has no update path to the target", apply: no_way, scenario: calm },
+    Hazard {
+        number: 22,
+        title: "the newest intermediate release has no update path to the target",
+        apply: as_usual,
+        scenario: calm,
+    },
     Hazard {
         number: 23,
-        title: "the release is not accepted: it cannot be fetched",
+        title: "the release is not accepted because it can't be fetched",
         apply: as_usual,
         scenario: || {
             let (when, reason, version) = (When::default(), Refusal::RetrievePayload, None);
@@ -28,7 +33,7 @@ pub(super) const ALL: &[Hazard] = &[
     },
     Hazard {
         number: 25,
-        title: "an operator does not get on for longer than the version operator bears",
+        title: "an operator makes no progress for longer than the cluster version operator tolerates",
         apply: as_usual,
         scenario: || {
             of(25, vec![WorldFault::OperatorSlow { when: on(1, 0.0), operator: "kube-apiserver".into(), minutes: 90.0 }])
@@ -54,26 +59,31 @@ pub(super) const ALL: &[Hazard] = &[
     Hazard { number: 27, title: "kubelets are too far behind the control plane", apply: old_kubelets, scenario: calm },
     Hazard {
         number: 28,
-        title: "a pool is still being updated when the update is to begin",
+        title: "a pool is still being updated when the update should start",
         apply: as_usual,
         scenario: || of(28, vec![WorldFault::MachineConfigAdded { when: When::default(), pool: "worker".into() }]),
     },
     Hazard {
         number: 29,
-        title: "credentials are managed by hand, and nobody vouched for the next release",
+        title: "cloud credentials are managed manually, and not prepared for the next release",
         apply: by_hand,
         scenario: calm,
     },
     Hazard {
         number: 30,
-        title: "an override keeps an object from the version operator",
+        title: "an override in the ClusterVersion excludes an object from updates",
         apply: |shape| shape.overrides = true,
         scenario: calm,
     },
-    Hazard { number: 31, title: "whether a risk applies cannot be told", apply: risk_unknown, scenario: calm },
+    Hazard {
+        number: 31,
+        title: "it is unknown whether the risk of a conditional update applies",
+        apply: risk_unknown,
+        scenario: calm,
+    },
     Hazard { number: 32, title: "etcd has lost a member", apply: etcd_member_lost, scenario: calm },
-    Hazard { number: 33, title: "nobody knows of a backup of etcd", apply: as_usual, scenario: calm },
-    Hazard { number: 35, title: "a virtual machine cannot be moved", apply: pinned_machine, scenario: calm },
+    Hazard { number: 33, title: "no backup of etcd is known", apply: as_usual, scenario: calm },
+    Hazard { number: 35, title: "a virtual machine can't be live-migrated", apply: pinned_machine, scenario: calm },
 ];
 
 fn api_in_use(shape: &mut ClusterShape) {

@@ -23,14 +23,14 @@ impl KubeOvn {
             broken.extend(self.database_violations(database, &wanted).await);
         }
         for ((database, server), times) in self.accepted_kicks().into_iter().filter(|(_, times)| *times > 1) {
-            broken.push(format!("server {server} of {} was taken out {times} times", database.schema()));
+            broken.push(format!("server {server} of {} was removed {times} times", database.schema()));
         }
         let clients = [self.store.list(&DEPLOYMENTS), self.store.list(&DAEMONSETS)].concat();
         for client in &clients {
             let told = environment(client, "OVN_DB_IPS");
             let told = told.map(|ips| ips.split(',').map(str::to_owned).collect::<BTreeSet<_>>());
             if told.is_some_and(|told| told != wanted) {
-                broken.push(format!("{} is told other addresses than ovn-central has", name(client)));
+                broken.push(format!("{} does not have the addresses of ovn-central", name(client)));
             }
         }
         broken
@@ -49,7 +49,7 @@ impl KubeOvn {
             leaders += usize::from(says("Role:") == "leader");
             clusters.insert(says("Cluster ID:"));
             if says("Status:") != "cluster member" {
-                broken.push(format!("{} on {node} is no member: {}", database.schema(), says("Status:")));
+                broken.push(format!("{} on {node} is not a member: {}", database.schema(), says("Status:")));
             }
             answered.insert(node, servers(&status));
         }
@@ -57,7 +57,7 @@ impl KubeOvn {
             broken.push(format!("{} has {leaders} leaders and {} cluster ids", database.schema(), clusters.len()));
         }
         for (node, servers) in answered.iter().filter(|(_, servers)| *servers != wanted) {
-            broken.push(format!("{} on {node} has the servers {servers:?}, NODE_IPS are {wanted:?}", database.schema()));
+            broken.push(format!("{} on {node} has the servers {servers:?}, but NODE_IPS are {wanted:?}", database.schema()));
         }
         broken
     }

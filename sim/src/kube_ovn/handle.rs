@@ -91,7 +91,7 @@ impl KubeOvn {
         if let Some(pod) = self.pod(node)
             && let Err(error) = self.store.delete_with(&PODS, Some(NAMESPACE), &pod, &removal)
         {
-            tracing::debug!(%error, pod, "a pod was gone already");
+            tracing::debug!(%error, pod, "a pod was already gone");
         }
     }
 

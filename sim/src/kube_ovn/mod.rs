@@ -41,7 +41,8 @@ pub(crate) fn install(
     kube_ovn: &KubeOvnShape,
     backend: Option<Arc<dyn Backend>>,
 ) -> Result<(Arc<Rooms>, KubeOvn), ApiError> {
-    let disks = Disks::new().map_err(|error| ApiError::new(500, "InternalError", format!("no disks for the nodes: {error}")))?;
+    let disks = Disks::new()
+        .map_err(|error| ApiError::new(500, "InternalError", format!("can't create disks for the nodes: {error}")))?;
     let disks = Arc::new(disks);
     let (backend, model) = if let Some(backend) = backend {
         let is_central = |pod: &&Arc<serde_json::Value>| label(pod, "app") == Some(CENTRAL);

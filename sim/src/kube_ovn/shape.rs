@@ -9,7 +9,7 @@ use crate::world::shape::ClusterShape;
 /// Kube-OVN and ovn-central on a cluster that is plain Kubernetes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a part or a trouble of its own, in any mixture")]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct KubeOvnShape {
     /// Kube-OVN's version, without the `v` of its tag.
     pub version: String,

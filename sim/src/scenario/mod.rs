@@ -11,6 +11,7 @@ pub use terms::Terms;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use thiserror::Error;
 
 use crate::api::Verb;
@@ -33,9 +34,9 @@ pub struct Scenario {
 pub enum ScenarioError {
     /// The file could not be read.
     #[error(
-        "read the scenario {}: check the path, or name a built-in scenario: {}; or a hazard: F1 to F61",
+        "read the scenario {}: check the path, or name a built-in scenario ({}) or a hazard (F1 to F61)",
         path.display(),
-        BUILT_IN.join(", ")
+        BUILT_IN.map(|(name, _)| name).join(", ")
     )]
     Read {
         /// The file.
@@ -45,7 +46,7 @@ pub enum ScenarioError {
         source: std::io::Error,
     },
     /// The file is not a scenario.
-    #[error("read the scenario {}: {message}; correct that field", path.display())]
+    #[error("read the scenario {}: {message}; fix the file, then retry", path.display())]
     Parse {
         /// The file.
         path: PathBuf,
@@ -65,8 +66,12 @@ pub enum ScenarioError {
     Unknown(#[from] UnknownName),
 }
 
-/// The names of the scenarios that need no file.
-pub const BUILT_IN: [&str; 3] = ["calm", "harsh", "clock-jump"];
+/// The scenarios that need no file, each with what happens in it.
+pub const BUILT_IN: [(&str, &str); 3] = [
+    ("calm", "nothing goes wrong"),
+    ("harsh", "slow disks, slow and degraded operators, a late release, a blocked drain, lost replies: all of it passes"),
+    ("clock-jump", "the machine that runs windlass is suspended for a day, twice"),
+];
 
 /// How long the machine of the scenario `clock-jump` is suspended.
 const SUSPENDED_HOURS: f64 = 24.0;
@@ -131,8 +136,39 @@ impl Scenario {
         if let Some(scenario) = path.to_str().and_then(Self::named) {
             return Ok(scenario);
         }
-        let text = std::fs::read_to_string(path).map_err(|source| ScenarioError::Read { path: path.into(), source })?;
-        serde_saphyr::from_str(&text).map_err(|e| ScenarioError::Parse { path: path.into(), message: e.to_string() })
+        let bytes = std::fs::read(path).map_err(|source| ScenarioError::Read { path: path.into(), source })?;
+        Self::parse(&bytes).map_err(|message| ScenarioError::Parse { path: path.into(), message })
+    }
+
+    fn parse(bytes: &[u8]) -> Result<Self, String> {
+        let (text, _, is_malformed) = encoding_rs::UTF_8.decode(bytes);
+        if is_malformed {
+            return Err("it is not UTF-8".to_owned());
+        }
+        let scenario = serde_saphyr::from_str(&text).or_else(|error| {
+            let mut value: Value = serde_saphyr::from_str(&text).unwrap_or_default();
+            unquote_numbers(&mut value);
+            // The error of the first reading says the line.
+            serde_json::from_value(value).map_err(|_| error.without_snippet().to_string())
+        })?;
+        if scenario == Self::default() { Err("there are no faults in it".to_owned()) } else { Ok(scenario) }
+    }
+}
+
+/// Makes numbers of the times that were written in quotes.
+fn unquote_numbers(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            for (name, field) in fields {
+                let number = field.as_str().and_then(|text| text.trim().parse::<f64>().ok());
+                match number.filter(|_| ["minutes", "hours", "seconds"].iter().any(|unit| name.ends_with(unit))) {
+                    Some(number) => *field = number.into(),
+                    None => unquote_numbers(field),
+                }
+            }
+        }
+        Value::Array(entries) => entries.iter_mut().for_each(unquote_numbers),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
 
@@ -171,6 +207,17 @@ mod tests {
             let scenario = Scenario::load(&path).expect("a scenario");
             assert!(scenario.world.len() >= 2, "{text}");
         }
+        let minutes = |text: &str| {
+            std::fs::write(&path, format!("world:\n- {{kind: drain-blocked, node: worker/0, minutes: {text}}}\n"))
+                .expect("a writable file");
+            Scenario::load(&path).expect("a scenario")
+        };
+        assert_eq!(minutes("\"90\""), minutes("90"));
+        for text in ["", "# world:\n", "world:\n"] {
+            std::fs::write(&path, text).expect("a writable file");
+            let error = Scenario::load(&path).expect_err("nothing goes wrong").to_string();
+            assert!(error.contains("there are no faults in it") || error.contains("end of input"), "{text}: {error}");
+        }
         std::fs::write(&path, "world:\n- kind: earthquake\n").expect("a writable file");
         let error = Scenario::load(&path).expect_err("there is no such fault").to_string();
         assert!(error.contains("earthquake"), "{error}");
@@ -178,7 +225,7 @@ mod tests {
 
     #[test]
     fn built_in_scenarios_need_no_file() {
-        for name in BUILT_IN {
+        for (name, _) in BUILT_IN {
             assert_eq!(Scenario::load(Path::new(name)).expect("built in").name, name);
         }
         let error = Scenario::load(Path::new("no-such-file")).expect_err("there is no such file").to_string();

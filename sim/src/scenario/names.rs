@@ -9,7 +9,7 @@ use crate::world::shape::ClusterShape;
 
 /// A scenario that names what the cluster does not have.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("let {thing} {name} go wrong: this cluster has none; it has {}", known.join(", "))]
+#[error("find {thing} {name} in this cluster: name one of {}", known.join(", "))]
 pub struct UnknownName {
     thing: &'static str,
     name: String,
@@ -113,11 +113,11 @@ mod tests {
         let silent = |node: &str| WorldFault::NodeSilent { when, node: node.into(), minutes: None };
         check_one(silent("worker/1"), Ok(Some("worker-1")));
         check_one(silent("infra-0"), Ok(Some("infra-0")));
-        check_one(silent("worker/9"), Err("node worker/9 go wrong: this cluster has none; it has worker-0, worker-1"));
-        check_one(WorldFault::PoolPaused { when, pool: "gpu".into(), minutes: None }, Err("it has master, worker, infra"));
+        check_one(silent("worker/9"), Err("node worker/9 in this cluster: name one of worker-0, worker-1"));
+        check_one(WorldFault::PoolPaused { when, pool: "gpu".into(), minutes: None }, Err("name one of master, worker, infra"));
         let slow = |operator: &str| WorldFault::OperatorSlow { when, operator: operator.into(), minutes: 3.0 };
         check_one(slow("etcd"), Ok(None));
-        check_one(slow("kube-api"), Err("it has kube-apiserver, "));
+        check_one(slow("kube-api"), Err("name one of kube-apiserver, "));
         let withdrawn = |to: &str| WorldFault::EdgeWithdrawn { when, from: "4.16.21".into(), to: to.into() };
         check_one(withdrawn("4.17"), Ok(None));
         check_one(withdrawn("4.19.1"), Err("release 4.19.1"));

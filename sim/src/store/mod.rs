@@ -11,5 +11,5 @@ mod termination;
 
 pub use error::{ApiError, Cause};
 pub use log::{Change, ChangeKind};
-pub use objects::{Deleted, Edit, Outcome, Preconditions, Removal, Scope, Store};
+pub use objects::{Among, Deleted, Edit, Outcome, Preconditions, Removal, Scope, Store};
 pub use resource::{Cell, Column, Resource};

@@ -30,10 +30,25 @@ pub(super) struct Inner {
     rng: Rng,
     /// Pods that have a deletionTimestamp, so that termination needs no search.
     pub(super) terminating: BTreeSet<Key>,
+    /// The pods of each node.
+    pods_on: HashMap<String, BTreeSet<Key>>,
+    /// How many objects readers were given.
+    read: u64,
 }
 
 /// Namespace (empty for cluster-scoped objects) and name.
 pub(super) type Key = (String, String);
+
+/// Which objects of a collection are asked for, where an index finds them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Among<'a> {
+    /// All of a namespace, or of the cluster.
+    All(Option<&'a str>),
+    /// The one of this name.
+    Named(Option<&'a str>, &'a str),
+    /// The pods of this node, in a namespace or in all.
+    OnNode(Option<&'a str>, &'a str),
+}
 
 /// What the caller of a write or a deletion knows about the object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -132,7 +147,7 @@ impl Store {
         let log = Log::new(DEFAULT_HISTORY);
         let newest = Arc::new(watch::Sender::new(log.revision()));
         let rng = Rng::new(seed).fork("store");
-        let inner = Inner { tables: HashMap::new(), log, rng, terminating: BTreeSet::new() };
+        let inner = Inner { tables: HashMap::new(), log, rng, terminating: BTreeSet::new(), pods_on: HashMap::new(), read: 0 };
         Self { inner: Arc::new(Mutex::new(inner)), clock, newest }
     }
 
@@ -143,12 +158,39 @@ impl Store {
 
     /// The object of this name.
     pub fn get(&self, r: &Resource, ns: Option<&str>, name: &str) -> Option<Arc<Value>> {
-        self.lock().object(r, &key(ns, name)).cloned()
+        let mut inner = self.lock();
+        inner.read += 1;
+        inner.object(r, &key(ns, name)).cloned()
     }
 
     /// All objects of a resource, by namespace and name.
     pub fn list(&self, r: &Resource) -> Vec<Arc<Value>> {
-        self.lock().table(r).map(|t| t.values().cloned().collect()).unwrap_or_default()
+        self.among(r, Among::All(None)).1
+    }
+
+    /// All objects of a resource in a namespace, by name.
+    pub fn list_in(&self, r: &Resource, ns: &str) -> Vec<Arc<Value>> {
+        self.among(r, Among::All(Some(ns))).1
+    }
+
+    /// Some objects of a resource as they are now, by namespace and name, and the newest resourceVersion.
+    pub fn among(&self, r: &Resource, which: Among<'_>) -> (u64, Vec<Arc<Value>>) {
+        let mut inner = self.lock();
+        let found: Vec<Arc<Value>> = match which {
+            Among::All(ns) => inner.in_namespace(r, ns).cloned().collect(),
+            Among::Named(ns, name) => inner.object(r, &key(ns, name)).cloned().into_iter().collect(),
+            Among::OnNode(ns, node) => {
+                let keys = inner.pods_on.get(node).into_iter().flatten().filter(|key| ns.is_none_or(|ns| key.0 == ns));
+                keys.filter_map(|key| inner.object(r, key)).cloned().collect()
+            }
+        };
+        inner.read += found.len() as u64;
+        (inner.log.revision(), found)
+    }
+
+    /// How many objects readers were given so far: what a simulation costs, whatever the machine.
+    pub fn objects_read(&self) -> u64 {
+        self.lock().read
     }
 
     /// Stores a new object as a controller writes it, status included; fills in what the server owns.
@@ -279,9 +321,8 @@ impl Store {
 
     /// Objects of a resource as they were at a resourceVersion (now, when `at` is none), and that resourceVersion.
     pub fn snapshot(&self, r: &Resource, ns: Option<&str>, at: Option<u64>) -> Result<(u64, Vec<Arc<Value>>), ApiError> {
+        let Some(at) = at.filter(|at| *at < self.revision()) else { return Ok(self.among(r, Among::All(ns))) };
         let inner = self.lock();
-        let newest = inner.log.revision();
-        let Some(at) = at.filter(|at| *at < newest) else { return Ok((newest, inner.in_namespace(r, ns).cloned().collect())) };
         let later = inner.log.since(at).map_err(|_| ApiError::expired(PROVIDED_CONTINUE_EXPIRED))?;
         let mut then: BTreeMap<Key, Arc<Value>> = inner.in_namespace(r, ns).map(|o| (key_of(o), o.clone())).collect();
         for change in later.rev().filter(|c| c.resource == *r && ns.is_none_or(|ns| c.object["metadata"]["namespace"] == ns)) {
@@ -333,7 +374,7 @@ impl Store {
         metadata(&mut object).insert("resourceVersion".to_owned(), json!(revision.to_string()));
         let object = Arc::new(object);
         if *r == resources::PODS {
-            inner.note_pod(&key, &object, removed);
+            inner.note_pod(&key, &object, previous.as_deref(), removed);
         }
         let table = inner.tables.entry((r.group, r.plural)).or_default();
         if removed {
@@ -369,7 +410,14 @@ impl Inner {
             .map(|(_, object)| object)
     }
 
-    fn note_pod(&mut self, key: &Key, pod: &Value, removed: bool) {
+    fn note_pod(&mut self, key: &Key, pod: &Value, previous: Option<&Value>, removed: bool) {
+        let node = |pod: &Value| pod["spec"]["nodeName"].as_str().unwrap_or_default().to_owned();
+        if let Some(pods) = previous.and_then(|previous| self.pods_on.get_mut(&node(previous))) {
+            pods.remove(key);
+        }
+        if !removed {
+            self.pods_on.entry(node(pod)).or_default().insert(key.clone());
+        }
         if removed || !pod["metadata"]["deletionTimestamp"].is_string() {
             self.terminating.remove(key);
         } else {

@@ -5,10 +5,10 @@ use serde_json::{Value, json};
 use super::operators::OPERATORS;
 use super::shape::{NetworkPlugin, Platform};
 use super::signers::SIGNERS;
-use super::{Draft, Plan};
+use super::{CLUSTER_AGE, Draft, Plan};
 use crate::controllers::gates::PROPERTIES;
 use crate::store::resources::{
-    APIREQUESTCOUNTS, CLUSTERSERVICEVERSIONS, CONFIGMAPS, INFRASTRUCTURES, NAMESPACES, PROXIES, SECRETS,
+    APIREQUESTCOUNTS, CLUSTERSERVICEVERSIONS, CONFIGMAPS, ETCDS, INFRASTRUCTURES, NAMESPACES, PROXIES, SECRETS,
 };
 
 /// The ConfigMap that tells the machine-config operator its release.
@@ -39,7 +39,7 @@ pub(super) fn namespace(name: &str) -> Draft {
 }
 
 pub(super) fn drafts(plan: &mut Plan<'_>) -> Vec<Draft> {
-    let mut all = vec![infrastructure(plan), install_config(), proxy()];
+    let mut all = vec![infrastructure(plan), install_config(), proxy(), etcd(plan)];
     all.extend(signers(plan));
     all.extend(super::network::drafts(plan));
     all.extend(super::access::drafts(plan));
@@ -94,6 +94,19 @@ fn config_map((namespace, name): (&str, &str), data: &Value) -> Draft {
 /// Without a proxy, and without authorities that an administrator trusts.
 fn proxy() -> Draft {
     Draft::new(PROXIES, json!({ "metadata": { "name": "cluster" }, "spec": { "trustedCA": { "name": "" } }, "status": {} }))
+}
+
+/// The operator of etcd, which counts the members.
+fn etcd(plan: &Plan<'_>) -> Draft {
+    let condition = |kind: &str, status: &str, reason: &str, message: String| json!({ "type": kind, "status": status, "reason": reason, "message": message, "lastTransitionTime": plan.ago(CLUSTER_AGE) });
+    let members = plan.shape.control_plane + usize::from(plan.shape.has_arbiter());
+    let conditions = json!([
+        condition("EtcdMembersAvailable", "True", "EtcdQuorate", format!("{members} members are available")),
+        condition("EtcdMembersDegraded", "False", "AsExpected", "No unhealthy members found".to_owned()),
+        condition("EtcdMembersProgressing", "False", "AsExpected", "No unstarted etcd members found".to_owned()),
+    ]);
+    let spec = json!({ "managementState": "Managed" });
+    Draft::new(ETCDS, json!({ "metadata": { "name": "cluster" }, "spec": spec, "status": { "conditions": conditions } }))
 }
 
 fn install_config() -> Draft {

@@ -10,7 +10,10 @@ use crate::store::{ApiError, Resource, Store};
 pub(super) fn lay(store: &Store, object: &Value) -> Result<(), ApiError> {
     let (version, kind) = (text(object, "/apiVersion"), text(object, "/kind"));
     let resource = served_as(version, kind).ok_or_else(|| {
-        ApiError::bad_request(format!("the object {kind} {}: apiVersion {version:?} has no such kind here", name(object)))
+        ApiError::bad_request(format!(
+            "the object {kind} {}: the simulated cluster has no such kind in apiVersion {version:?}",
+            name(object)
+        ))
     })?;
     let ns = Some(namespace(object)).filter(|_| resource.namespaced);
     if store.get(resource, ns, name(object)).is_some() {

@@ -133,9 +133,9 @@ fn a_bad_file_is_refused_with_its_line() -> Result<()> {
     check("apiVersion: v1\nkind: Node\nmetadata: {}\n", Some(1), "Node has no metadata.name")?;
     let list = DOCUMENTS.replace("name: web-1, namespace: shop", "name: web-1");
     check(&list, Some(16), "Pod web-1 has no metadata.namespace")?;
-    check(&DOCUMENTS.replace("spec: {replicas: 1}", "spec: 1"), Some(21), "ReplicaSet shop/web: spec is no mapping")?;
+    check(&DOCUMENTS.replace("spec: {replicas: 1}", "spec: 1"), Some(21), "ReplicaSet shop/web: spec is not a mapping")?;
     check(&DOCUMENTS.replace("replicas: 1", "replicas: many"), Some(21), "spec.replicas")?;
-    check(&format!("{DOCUMENTS}---\napiVersion: v1\nkind: Node\nmetadata: {{name: worker-0}}\n"), Some(29), "first in line 12")?;
+    check(&format!("{DOCUMENTS}---\napiVersion: v1\nkind: Node\nmetadata: {{name: worker-0}}\n"), Some(29), "first on line 12")?;
     check("windlass: cluster-snapshot\nformat: 7\nobjects: []\n", Some(1), "format 7")?;
     ensure!(FrozenCluster::load(Path::new("no-such-file")).is_err_and(|e| e.advice() == "check the path"));
     Ok(())

@@ -120,7 +120,7 @@ async fn a_mirror_that_is_full_says_so_until_a_run_ends() {
     let most = u64::from(MOST_CHUNKS);
     mirror.put([numbered(1, 1..=most - 1, 60_000), numbered(2, 1..=1, 60_000)].concat()).await.expect("it takes them");
     let error = mirror.put(vec![record(1, most, 60_000)]).await.expect_err("it is full");
-    assert_eq!(error.to_string(), "it is full: 128 secrets of 64 KiB, all of them of runs that have not ended");
+    assert_eq!(error.to_string(), "it is full: 128 secrets of 64 KiB, all of them used by open runs");
     assert!(matches!(error, MirrorError::Trouble(_)));
     mirror.open(true).await.expect("it opens");
     mirror.put(vec![ended(2, 2)]).await.expect("what ends is not kept");

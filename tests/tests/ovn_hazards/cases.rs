@@ -93,7 +93,8 @@ fn rejoins(nodes: &'static [&'static str]) -> Trouble {
 }
 
 const DELETES: &[&str] = &[
-    "Kube-OVN 1.15.9 deletes the databases of its members when one was taken out (kube-ovn#6363); update to 1.15.11, 1.16.2 or later first",
+    "Kube-OVN 1.15.9 deletes the databases of its members after one was removed (kube-ovn#6363); update to 1.15.11, 1.16.2 or \
+     later first",
 ];
 
 /// All of them.
@@ -112,9 +113,9 @@ fn from_the_start() -> Vec<Case> {
         case(50, Replace, settled(), Refused(DELETES)),
         case(50, Remove, settled(), Refused(DELETES)),
         case(50, Add, settled(), Refused(DELETES)),
-        case(51, Replace, settled(), Refused(&["does not let us take 172.18.0.5 out", "172.18.0.4", "no route to host"])),
-        case(51, Remove, settled(), Refused(&["does not let us take 172.18.0.5 out", "172.18.0.4", "no route to host"])),
-        case(51, Add, settled(), Refused(&["does not let us restart the members", "172.18.0.4", "no route to host"])),
+        case(51, Replace, settled(), Refused(&["not safe to remove 172.18.0.5", "172.18.0.4", "no route to host"])),
+        case(51, Remove, settled(), Refused(&["not safe to remove 172.18.0.5", "172.18.0.4", "no route to host"])),
+        case(51, Add, settled(), Refused(&["not safe to restart the members", "172.18.0.4", "no route to host"])),
         case(
             52,
             Replace,
@@ -125,22 +126,17 @@ fn from_the_start() -> Vec<Case> {
             53,
             Replace,
             settled(),
-            Stopped(&["worker-0 has files of an earlier membership", "ovnnb_db.db", "--move-stale", "Nothing was changed"]),
+            Stopped(&["worker-0 has databases of an earlier membership", "ovnnb_db.db", "--move-stale", "Nothing was changed"]),
         ),
-        case(53, Add, settled(), Stopped(&["worker-0 has files of an earlier membership", "--move-stale"])),
+        case(53, Add, settled(), Stopped(&["worker-0 has databases of an earlier membership", "--move-stale"])),
         case(53, ReplaceMovingStale, settled(), Passes),
-        case(
-            54,
-            Replace,
-            AfterMinutes(1),
-            Refused(&["the members of the northbound database are not known", "no route to host"]),
-        ),
+        case(54, Replace, AfterMinutes(1), Refused(&["the members of the northbound database are unknown", "no route to host"])),
         case(54, Replace, AfterMinutes(10), Passes),
         case(
             55,
             Replace,
             AfterMinutes(1),
-            Refused(&["no server leads with a majority behind it", "nobody leads (172.18.0.4 in term"]),
+            Refused(&["no server leads with a majority", "there is no leader (172.18.0.4 in term"]),
         ),
         case(56, Replace, settled(), Passes),
         case(57, Replace, settled(), Refused(&["172.18.255.250", "ovn-central-remove --node 172.18.255.250"])),
@@ -157,17 +153,14 @@ fn in_the_middle() -> Vec<Case> {
             51,
             Replace,
             Right("kick-ovn-server", 2, stands_still(SECOND, Some(3))),
-            Waits(&["the quorum guard does not let us take 172.18.0.5 out (southbound database)", "no answer within 10 s"]),
+            Waits(&["it is not safe to remove 172.18.0.5 (southbound database)", "no answer within 10 s"]),
         ),
         case(
             51,
             Replace,
             Right("kick-ovn-server", 2, stands_still(SECOND, None)),
             // The two that are left of the northbound database are one too few, which ends the containers of both.
-            Parks(
-                &["the quorum guard does not let us take 172.18.0.5 out (southbound database)", "its members are not known"],
-                1,
-            ),
+            Parks(&["it is not safe to remove 172.18.0.5 (southbound database)", "its members are unknown"], 1),
         ),
         case(51, Replace, Right("check-ovn-central", 1, stands_still(LAST, None)), Passes),
         case(
@@ -180,7 +173,7 @@ fn in_the_middle() -> Vec<Case> {
             54,
             Replace,
             Right("set-central-members", 1, cut(MEMBERS, Some(4))),
-            Waits(&["ovn-central: 1 of 2 pods are new", "disconnected from the cluster (election timeout)"]),
+            Waits(&["ovn-central: 1 of 2 pods are updated", "disconnected from the cluster (election timeout)"]),
         ),
         case(
             55,
@@ -189,9 +182,9 @@ fn in_the_middle() -> Vec<Case> {
             Asks(
                 "retry-members-northbound-without-control-plane-2",
                 &[
-                    "nobody has led the northbound database for",
+                    "the northbound database has had no leader for",
                     "more than 2 election timers",
-                    "look at the members' logs and disks",
+                    "check the members' logs and disks",
                 ],
                 1,
             ),
@@ -200,7 +193,7 @@ fn in_the_middle() -> Vec<Case> {
             61,
             Replace,
             Right("kick-ovn-server", 2, hangs(SECOND, Some(3))),
-            Waits(&["the quorum guard does not let us take 172.18.0.5 out (southbound database)", "no answer within 10 s"]),
+            Waits(&["it is not safe to remove 172.18.0.5 (southbound database)", "no answer within 10 s"]),
         ),
         case(61, Remove, Right("check-ovn-central", 1, hangs(LAST, None)), Passes),
     ]

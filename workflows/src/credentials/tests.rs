@@ -82,12 +82,12 @@ fn without_files_a_gate_says_every_command() {
     let nothing = CredentialsSpec::default();
     let (steps, gates) = done(&nothing, &[("read-credentials", vec![state("manual", true)])]);
     assert_eq!(steps, [&["read-credentials", "gate credentials-hop-1"], TOLD.as_slice()].concat());
-    let expect = "The credentials of this cluster are kept by hand (platform AWS, made with ccoctl). Before 4.17.9:\n\
+    let expect = "Prepare the cloud credentials for 4.17.9: this cluster's are managed manually (AWS, created with ccoctl).\n\
         1. oc adm release extract --credentials-requests --cloud=aws --to=REQUESTS quay.example.com/r@sha256:aa\n\
         2. ccoctl aws create-iam-roles --name=NAME --region=REGION --identity-provider-arn=ARN --credentials-requests-dir=REQUESTS \
         --output-dir=OUTPUT\n\
         3. ls OUTPUT/manifests/*-credentials.yaml | xargs -I{} oc apply -f {}\n\
-        Approve when this is done: the cluster is then told that it is prepared for 4.17.9; reject to stop here.";
+        Approve once this is done: the run then marks the cluster as ready for 4.17.9. Rejecting ends the run.";
     assert_eq!(gates, [expect]);
 }
 
@@ -111,12 +111,12 @@ fn with_commands_only_what_they_can_not_do_is_asked_for() {
     let looked = ["extract-requests", "check-credential-files", "run-ccoctl", "check-credential-files"];
     let asked = ["gate credentials-hop-1", "check-credential-files"];
     assert_eq!(steps, [&["read-credentials"], looked.as_slice(), &asked, &TOLD].concat());
-    let expect = "The credentials of this cluster are kept by hand (platform AWS, made with ccoctl). Before 4.17.9:\n\
+    let expect = "Prepare the cloud credentials for 4.17.9: this cluster's are managed manually (AWS, created with ccoctl).\n\
         1. oc create namespace openshift-storage   (if it does not exist yet)\n\
         2. ls /creds/hop-1/manifests/*-credentials.yaml | xargs -I{} oc apply -f {}\n\
         - new or changed requests: storage\n\
         - not on the cluster: openshift-storage/cloud\n\
-        Approve when this is done: the cluster is then told that it is prepared for 4.17.9; reject to stop here.";
+        Approve once this is done: the run then marks the cluster as ready for 4.17.9. Rejecting ends the run.";
     assert_eq!(gates, [expect]);
 }
 
@@ -128,7 +128,7 @@ fn files_of_a_person_are_compared_without_running_anything() {
     let looked = ["read-credentials", "check-credential-files", "gate credentials-hop-1", "check-credential-files"];
     assert_eq!(steps, [looked.as_slice(), &TOLD].concat());
     assert!(
-        gates[0].contains("1. for each new or changed request in /creds/hop-1/requests give the cloud account"),
+        gates[0].contains("1. for each new or changed request in /creds/hop-1/requests: grant the cloud account"),
         "{}",
         gates[0]
     );

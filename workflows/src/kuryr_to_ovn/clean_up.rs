@@ -10,9 +10,9 @@ use windlass_activities::kuryr::sweep::SweepKuryr;
 use windlass_activities::kuryr::{KuryrInventory, KuryrNet, Named};
 use windlass_engine::{Approval, WorkflowContext, WorkflowResult};
 
-use crate::insist::insist;
+use crate::limits::WAIT_RETRIES;
 use crate::network_migration::Exchange;
-use crate::patience::PATIENT;
+use crate::retry_or_ask::retry_or_ask;
 
 /// A load balancer takes a minute or two to go; one that waits for another change takes longer.
 const BALANCER_LIMIT: Duration = Duration::from_secs(30 * 60);
@@ -46,7 +46,8 @@ impl CleanUp<'_> {
         self.all(CloudKind::SubnetPool, &self.inventory.pools).await?;
         // The objects that name the networks go only once the networks are gone.
         let sweep = SweepKuryr { cloud: self.cloud.to_owned() };
-        let swept = insist(self.ctx, "sweep", |_| self.ctx.run(sweep.clone()).timeout(NETWORK_LIMIT).retry(PATIENT)).await?;
+        let swept =
+            retry_or_ask(self.ctx, "sweep", |_| self.ctx.run(sweep.clone()).timeout(NETWORK_LIMIT).retry(WAIT_RETRIES)).await?;
         self.strip(Finalized::Networks).await?;
         self.router().await?;
         Ok(swept.evidence)
@@ -54,9 +55,9 @@ impl CleanUp<'_> {
 
     /// Services, their load balancers, the namespace of Kuryr's pods, and the network that services have their addresses in.
     async fn services(&self, exchange: &Exchange<'_>, namespace: Option<String>) -> WorkflowResult<()> {
-        self.ctx.status("deleting Kuryr's load balancers and its services' network");
+        self.ctx.status("deleting Kuryr's load balancers and service network");
         self.strip(Finalized::Services).await?;
-        insist(self.ctx, "gateway-service", |_| self.ctx.run(DeleteGatewayService {})).await?;
+        retry_or_ask(self.ctx, "gateway-service", |_| self.ctx.run(DeleteGatewayService {})).await?;
         self.all(CloudKind::LoadBalancer, &self.inventory.balancers).await?;
         self.strip(Finalized::LoadBalancers).await?;
         exchange.delete_namespace(namespace).await?;
@@ -68,7 +69,7 @@ impl CleanUp<'_> {
 
     /// Pods and policies keep nothing of Kuryr's, and the nodes' trunks carry none of its ports.
     async fn pods(&self) -> WorkflowResult<()> {
-        self.ctx.status("taking Kuryr's finalizers off, and its ports off the nodes");
+        self.ctx.status("removing Kuryr's finalizers, and its ports from the nodes");
         for kind in [Finalized::Pods, Finalized::Ports, Finalized::NetworkPolicies, Finalized::KuryrNetworkPolicies] {
             self.strip(kind).await?;
         }
@@ -80,8 +81,8 @@ impl CleanUp<'_> {
                 name: trunk.name.clone(),
                 ports: trunk.ports.clone(),
             };
-            let run = |_| self.ctx.run(step.clone()).timeout(NETWORK_LIMIT).retry(PATIENT);
-            insist(self.ctx, &format!("trunk-{}", trunk.id), run).await?;
+            let run = |_| self.ctx.run(step.clone()).timeout(NETWORK_LIMIT).retry(WAIT_RETRIES);
+            retry_or_ask(self.ctx, &format!("trunk-{}", trunk.id), run).await?;
         }
         Ok(())
     }
@@ -97,7 +98,8 @@ impl CleanUp<'_> {
             name: net.name.clone(),
             ports: net.ports.len(),
         };
-        insist(ctx, &format!("ports-{}", net.id), |_| ctx.run(ports.clone()).timeout(NETWORK_LIMIT).retry(PATIENT)).await?;
+        retry_or_ask(ctx, &format!("ports-{}", net.id), |_| ctx.run(ports.clone()).timeout(NETWORK_LIMIT).retry(WAIT_RETRIES))
+            .await?;
         if let Some(router) = &self.inventory.router {
             self.detach(net, &router.id).await?;
         }
@@ -113,8 +115,8 @@ impl CleanUp<'_> {
                 subnet: subnet.clone(),
                 network: net.id.clone(),
             };
-            let run = |_| self.ctx.run(step.clone()).timeout(NETWORK_LIMIT).retry(PATIENT);
-            insist(self.ctx, &format!("subnet-{subnet}"), run).await?;
+            let run = |_| self.ctx.run(step.clone()).timeout(NETWORK_LIMIT).retry(WAIT_RETRIES);
+            retry_or_ask(self.ctx, &format!("subnet-{subnet}"), run).await?;
         }
         Ok(())
     }
@@ -148,12 +150,12 @@ impl CleanUp<'_> {
             id: object.id.clone(),
             name: object.name.clone(),
         };
-        let run = |_| self.ctx.run(step.clone()).approved(self.approval).timeout(BALANCER_LIMIT).retry(PATIENT);
-        insist(self.ctx, &format!("delete-{}", object.id), run).await.map(drop)
+        let run = |_| self.ctx.run(step.clone()).approved(self.approval).timeout(BALANCER_LIMIT).retry(WAIT_RETRIES);
+        retry_or_ask(self.ctx, &format!("delete-{}", object.id), run).await.map(drop)
     }
 
     async fn strip(&self, of: Finalized) -> WorkflowResult<()> {
-        let run = |_| self.ctx.run(RemoveFinalizers { of }).timeout(FINALIZERS_LIMIT).retry(PATIENT);
-        insist(self.ctx, &format!("finalizers-{}", of.plural()), run).await.map(drop)
+        let run = |_| self.ctx.run(RemoveFinalizers { of }).timeout(FINALIZERS_LIMIT).retry(WAIT_RETRIES);
+        retry_or_ask(self.ctx, &format!("finalizers-{}", of.plural()), run).await.map(drop)
     }
 }

@@ -12,10 +12,10 @@ use windlass_activities::kuryr::capture::CaptureKuryr;
 use windlass_activities::network::NetworkPlugin;
 use windlass_engine::{Gate, WorkflowContext, WorkflowResult};
 
-use crate::hold_still::Held;
-use crate::insist::insist;
+use crate::limits::WAIT_RETRIES;
 use crate::network_migration::{CaughtUp, Exchange, NetworkMigrated, NetworkMigration};
-use crate::patience::PATIENT;
+use crate::retry_or_ask::retry_or_ask;
+use crate::temporary_changes::TemporaryChanges;
 
 use clean_up::CleanUp;
 
@@ -41,31 +41,31 @@ pub struct KuryrMigration {
 
 /// Migrates a cluster from Kuryr to OVN-Kubernetes.
 pub async fn kuryr_to_ovn(ctx: WorkflowContext, input: KuryrMigration) -> WorkflowResult<NetworkMigrated> {
-    let mut held = Held::default();
+    let mut changes = TemporaryChanges::default();
     let exchange = Exchange::new(&ctx, &input.migration, NetworkPlugin::Kuryr, NetworkPlugin::OvnKubernetes);
     let mut exchange = exchange.on_cloud(&input.cloud);
-    let done = carry_out(&ctx, &mut exchange, &input, &mut held).await;
-    exchange.end(held, done).await
+    let done = carry_out(&ctx, &mut exchange, &input, &mut changes).await;
+    exchange.end(changes, done).await
 }
 
 async fn carry_out(
     ctx: &WorkflowContext,
     exchange: &mut Exchange<'_>,
     input: &KuryrMigration,
-    held: &mut Held,
+    changes: &mut TemporaryChanges,
 ) -> WorkflowResult<()> {
     let cloud = &input.cloud;
     // Before anything is changed: the objects that name all of this in the cluster are deleted in the end.
     let (before, namespace) = if input.migration.adopt {
         let before = capture(ctx, cloud, "before").await?;
-        match exchange.catch_up(held).await? {
+        match exchange.catch_up(changes).await? {
             CaughtUp::Over(namespace) => (before, namespace),
             CaughtUp::Done => (before, None),
         }
     } else {
         let report = exchange.look().await?;
         let before = capture(ctx, cloud, "before").await?;
-        exchange.change_over(&report, held).await?;
+        exchange.change_over(&report, changes).await?;
         (before, report.old_namespace)
     };
     ctx.hold(OWED, owed(cloud), &before.cluster)?;
@@ -81,15 +81,13 @@ async fn carry_out(
 }
 
 async fn capture(ctx: &WorkflowContext, cloud: &str, when: &str) -> WorkflowResult<KuryrInventory> {
-    ctx.status(format!("writing down what Kuryr has in cloud {cloud}"));
+    ctx.status(format!("listing what Kuryr has in cloud {cloud}"));
     let capture = CaptureKuryr { cloud: cloud.to_owned() };
-    insist(ctx, &format!("capture-{when}"), |_| ctx.run(capture.clone()).timeout(CAPTURE_LIMIT).retry(PATIENT)).await
+    retry_or_ask(ctx, &format!("capture-{when}"), |_| ctx.run(capture.clone()).timeout(CAPTURE_LIMIT).retry(WAIT_RETRIES)).await
 }
 
 fn owed(cloud: &str) -> String {
-    format!(
-        "what Kuryr made in cloud {cloud} is still there, and Kuryr is gone; `windlass resume` goes on; nothing of it is needed any more"
-    )
+    format!("what Kuryr created in cloud {cloud} is still there, but no longer needed. To continue deleting it: windlass resume")
 }
 
 fn question(cloud: &str, inventory: &KuryrInventory) -> String {
@@ -101,13 +99,13 @@ fn question(cloud: &str, inventory: &KuryrInventory) -> String {
         },
     };
     let mut text = format!(
-        "Delete what Kuryr made in cloud {cloud}: {}, and {router}? Each goes by its id, and only if it carries the tag {}; no other \
-         cluster of the project is touched. There is no way back.",
+        "Delete what Kuryr created in cloud {cloud}?\nThese are {}, and {router}. Each is deleted by its id, and only if it has the tag {}, so \
+         no other cluster in the project is affected. This can't be undone. Rejecting ends the run.",
         inventory.in_words(),
         inventory.tag()
     );
     for line in &inventory.not_ours {
-        text.push_str("\nLeft alone: ");
+        text.push_str("\nNot deleted: ");
         text.push_str(line);
     }
     text

@@ -4,7 +4,7 @@ use windlass_activities::network::infer::{InferStep, Inferred, Step};
 use windlass_engine::{Gate, WorkflowError, WorkflowResult};
 
 use super::Exchange;
-use crate::hold_still::Held;
+use crate::temporary_changes::TemporaryChanges;
 
 /// The gate before anything is taken over.
 const ADOPT_GATE: &str = "adopt";
@@ -22,15 +22,15 @@ pub(crate) enum CaughtUp {
 
 impl Exchange<'_> {
     /// Goes on from where the migration stands.
-    pub(super) async fn take_over(&mut self, held: &mut Held) -> WorkflowResult<()> {
-        match self.catch_up(held).await? {
+    pub(super) async fn take_over(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
+        match self.catch_up(changes).await? {
             CaughtUp::Done => self.healthy("at-the-end").await,
             CaughtUp::Over(old_namespace) => self.clean_up(old_namespace).await,
         }
     }
 
     /// Goes on from where the migration stands, to a cluster that is well on the new plugin.
-    pub(crate) async fn catch_up(&mut self, held: &mut Held) -> WorkflowResult<CaughtUp> {
+    pub(crate) async fn catch_up(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<CaughtUp> {
         let found = self.agree_on_step().await?;
         self.evidence.extend(found.evidence.iter().map(|line| format!("found: {line}")));
         let Some(step) = found.step.filter(|step| *step != Step::Done) else { return Ok(CaughtUp::Done) };
@@ -39,7 +39,7 @@ impl Exchange<'_> {
         if let Some(report) = &report {
             self.delete_host_policies(report).await?;
         }
-        held.take_health_checks(self.ctx).await?;
+        changes.take_health_checks(self.ctx).await?;
         self.owe()?;
         if step <= Step::Prepared {
             self.pools_prepared(&found, "adopted").await?;
@@ -53,7 +53,7 @@ impl Exchange<'_> {
         } else {
             self.healthy("after-reboots").await?;
         }
-        held.resume_health_checks(self.ctx).await?;
+        changes.resume_health_checks(self.ctx).await?;
         if let Some(report) = &report {
             self.compare_egress(report, &copy).await?;
         }
@@ -63,7 +63,7 @@ impl Exchange<'_> {
     /// Shows what was found until a person agrees to what still holds then.
     async fn agree_on_step(&self) -> WorkflowResult<Inferred> {
         let look = InferStep { from: self.from, to: self.to };
-        self.ctx.status("finding out how far the migration has come");
+        self.ctx.status("checking how far the migration has come");
         let mut found = refuse(self.ctx.run(look.clone()).await?)?;
         for _ in 0..MOST_LOOKS {
             self.ctx.gate(Gate::new(ADOPT_GATE, question(&found))).await?;
@@ -75,7 +75,7 @@ impl Exchange<'_> {
             found = now;
         }
         let message =
-            "the migration went on by itself each time that somebody agreed; wait until nobody works on it, then adopt again";
+            "the migration kept changing while it was being approved; wait until no one else works on it, then adopt it again";
         Err(WorkflowError::Failed(message.to_owned()))
     }
 }
@@ -90,7 +90,8 @@ fn refuse(found: Inferred) -> WorkflowResult<Inferred> {
 fn question(found: &Inferred) -> String {
     let list = |lines: &[String]| lines.join("\n- ");
     format!(
-        "Go on from here?\nSeen:\n- {}\nDone, and not done again:\n- {}\nNext:\n- {}",
+        "Continue this migration from here?\nFound:\n- {}\nAlready done, not repeated:\n- {}\nNext:\n- {}\nRejecting ends the \
+         run; nothing was changed.",
         list(&found.evidence),
         list(&found.done),
         list(&found.next)

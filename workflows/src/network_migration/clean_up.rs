@@ -7,8 +7,8 @@ use windlass_activities::network::remove::{AwaitNamespaceGone, ClearPluginSettin
 use windlass_engine::WorkflowResult;
 
 use super::{Exchange, OWED};
-use crate::insist::insist;
-use crate::patience::PATIENT;
+use crate::limits::WAIT_RETRIES;
+use crate::retry_or_ask::retry_or_ask;
 
 /// A namespace of a plugin has some hundred objects.
 const NAMESPACE_LIMIT: Duration = Duration::from_secs(30 * 60);
@@ -24,13 +24,13 @@ impl Exchange<'_> {
     /// Tells the network operator that the migration is over, and forgets the old plugin's settings.
     pub(crate) async fn end_migration(&self) -> WorkflowResult<()> {
         let ctx = self.ctx;
-        ctx.status(format!("taking away what is left of {}", self.from));
+        ctx.status(format!("removing what is left of {}", self.from));
         let end = EndMigration { applied: self.to };
-        insist(ctx, "end", |_| ctx.run(end.clone())).await?;
+        retry_or_ask(ctx, "end", |_| ctx.run(end.clone())).await?;
         self.applied(self.to, None, "ended").await?;
         ctx.give_back(OWED);
         let clear = ClearPluginSettings { plugin: self.from };
-        insist(ctx, "settings", |_| ctx.run(clear.clone())).await.map(drop)
+        retry_or_ask(ctx, "settings", |_| ctx.run(clear.clone())).await.map(drop)
     }
 
     /// Deletes the namespace that the old plugin lived in, the one that was seen at the beginning.
@@ -38,9 +38,9 @@ impl Exchange<'_> {
         let (ctx, Some(uid)) = (self.ctx, seen) else { return Ok(()) };
         let name = self.from.namespace().to_owned();
         let delete = DeleteNamespace { name: name.clone(), uid: uid.clone() };
-        if insist(ctx, "namespace", |_| ctx.run(delete.clone())).await? == NamespaceDeleted::Deleted {
+        if retry_or_ask(ctx, "namespace", |_| ctx.run(delete.clone())).await? == NamespaceDeleted::Deleted {
             let wait = AwaitNamespaceGone { name, uid };
-            insist(ctx, "namespace-gone", |_| ctx.run(wait.clone()).timeout(NAMESPACE_LIMIT).retry(PATIENT)).await?;
+            retry_or_ask(ctx, "namespace-gone", |_| ctx.run(wait.clone()).timeout(NAMESPACE_LIMIT).retry(WAIT_RETRIES)).await?;
         }
         Ok(())
     }

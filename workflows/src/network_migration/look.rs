@@ -13,8 +13,8 @@ use windlass_activities::verify::CheckHealth;
 use windlass_engine::{Gate, WorkflowError, WorkflowResult};
 
 use super::Exchange;
-use crate::hold_still::Held;
-use crate::insist::insist;
+use crate::retry_or_ask::retry_or_ask;
+use crate::temporary_changes::TemporaryChanges;
 
 /// The vendor's own limit for the operators before anything is changed, `OVN_SDN_MIGRATION_TIMEOUT`.
 const HEALTH_SECONDS: u64 = 1200;
@@ -39,7 +39,7 @@ impl Exchange<'_> {
 
     pub(super) async fn check(&self) -> WorkflowResult<MigrationReport> {
         let (ctx, input) = (self.ctx, self.input);
-        ctx.status("looking at the cluster before anything is changed");
+        ctx.status("checking the cluster before anything is changed");
         let check = CheckMigration {
             from: self.from,
             to: self.to,
@@ -82,8 +82,8 @@ impl Exchange<'_> {
     pub(super) async fn back_up(&mut self, report: Option<&MigrationReport>) -> WorkflowResult<String> {
         let egress_of = report.and_then(|report| report.egress.as_ref()).map(|_| self.from);
         let back_up = BackUpNetwork { folder: self.ctx.run_id().to_string(), egress_of };
-        let copy = insist(self.ctx, "backup", |_| self.ctx.run(back_up.clone())).await?;
-        self.evidence.push(format!("the network before: {} (sha256 {})", copy.path, copy.sha256));
+        let copy = retry_or_ask(self.ctx, "backup", |_| self.ctx.run(back_up.clone())).await?;
+        self.evidence.push(format!("copy of the network's configuration: {} (sha256 {})", copy.path, copy.sha256));
         Ok(copy.path)
     }
 
@@ -96,20 +96,22 @@ impl Exchange<'_> {
         }
         let (ctx, folder) = (self.ctx, self.ctx.run_id().to_string());
         let back_up = BackUpHostPolicies { folder, policies: policies.clone() };
-        let copy = insist(ctx, "policies-backup", |_| ctx.run(back_up.clone())).await?;
+        let copy = retry_or_ask(ctx, "policies-backup", |_| ctx.run(back_up.clone())).await?;
         let each: Vec<String> = policies.iter().map(|policy| format!("{}: {}", policy.name, policy.why)).collect();
         let question = format!(
-            "Delete these policies of the hosts' network? On a host whose default route they hold the bridge br-ex can't be made. The hosts \
-             stay as they are, and the policies are not put back; they are in {}.\n- {}",
-            copy.path,
-            each.join("\n- ")
+            "Delete these host network policies?\n- {}\nThey manage the default route, and OVN-Kubernetes can't create its \
+             bridge br-ex on such a host. The hosts' network stays as it is. The policies are not restored; a copy is in {}. \
+             Rejecting ends the run.",
+            each.join("\n- "),
+            copy.path
         );
         ctx.gate(Gate::new(POLICIES_GATE, question)).await?;
+        self.first_window().await?;
         for policy in policies {
             let delete = DeleteHostPolicy { policy: policy.clone() };
             let step = |_| ctx.run(delete.clone());
-            if insist(ctx, &format!("policy-{}", policy.name), step).await? == HostPolicyDeleted::Another {
-                self.evidence.push(format!("there is another policy {} now, which was left alone", policy.name));
+            if retry_or_ask(ctx, &format!("policy-{}", policy.name), step).await? == HostPolicyDeleted::Another {
+                self.evidence.push(format!("policy {} was replaced in the meantime and left alone", policy.name));
             }
         }
         self.evidence.push(copy.evidence);
@@ -117,19 +119,20 @@ impl Exchange<'_> {
     }
 
     /// Takes back a migration that somebody asked for before, once a person agrees: nodes that were prepared for it reboot.
-    pub(super) async fn end_leftover(&self, report: &MigrationReport, held: &mut Held) -> WorkflowResult<()> {
+    pub(super) async fn end_leftover(&mut self, report: &MigrationReport, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
         let Some(leftover) = &report.leftover else { return Ok(()) };
         let ctx = self.ctx;
         let question = format!(
-            "Somebody asked for a migration of the network to {leftover} before. Take that back first? Every node that was prepared for \
-             it drains and reboots; find out who asked for it, and why it was not finished."
+            "Cancel the earlier migration to {leftover} first?\nIt was requested before this run and never finished; find out by whom, and why. \
+             Cancelling it drains and reboots every node that was prepared for it. Rejecting ends the run."
         );
         ctx.gate(Gate::new(LEFTOVER_GATE, question)).await?;
-        held.hold_health_checks(ctx).await?;
-        ctx.status("taking back a migration that was asked for before");
+        self.first_window().await?;
+        changes.hold_health_checks(ctx).await?;
+        ctx.status("cancelling the earlier migration");
         let pools = self.pools().await?;
         let end = EndMigration { applied: self.from };
-        insist(ctx, "end-leftover", |_| ctx.run(end.clone())).await?;
+        retry_or_ask(ctx, "end-leftover", |_| ctx.run(end.clone())).await?;
         self.applied(self.from, None, "taken-back").await?;
         self.pools_rolled_out(&pools, "taken-back").await
     }

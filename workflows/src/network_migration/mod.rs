@@ -19,7 +19,7 @@ use windlass_activities::network::settings::{ClusterRange, Features, OvnSettings
 use windlass_activities::windows::Calendar;
 use windlass_engine::{WorkflowContext, WorkflowResult};
 
-use crate::hold_still::Held;
+use crate::temporary_changes::TemporaryChanges;
 
 pub(crate) use adopt::CaughtUp;
 
@@ -39,7 +39,7 @@ pub struct NetworkMigration {
     /// Other addresses for the pods, if they are to change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cluster_network: Vec<ClusterRange>,
-    /// When the network may be switched; at any time if absent. Nodes are prepared at any time, like with every other configuration.
+    /// When nodes may begin to be prepared, and the network may be switched; at any time if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub windows: Option<Calendar>,
     /// How long the operators are given to be well before anything is changed, in seconds.
@@ -81,10 +81,10 @@ async fn migrate(
     from: NetworkPlugin,
     to: NetworkPlugin,
 ) -> WorkflowResult<NetworkMigrated> {
-    let mut held = Held::default();
+    let mut changes = TemporaryChanges::default();
     let mut exchange = Exchange::new(&ctx, &input, from, to);
-    let done = if input.adopt { exchange.take_over(&mut held).await } else { exchange.carry_out(&mut held).await };
-    exchange.end(held, done).await
+    let done = if input.adopt { exchange.take_over(&mut changes).await } else { exchange.carry_out(&mut changes).await };
+    exchange.end(changes, done).await
 }
 
 /// A migration that is under way.
@@ -97,6 +97,8 @@ pub(crate) struct Exchange<'a> {
     cloud: Option<String>,
     pub(crate) evidence: Vec<String>,
     outage: Outage,
+    /// Whether the first change was made, or may be.
+    is_open: bool,
 }
 
 /// Whether nodes are to boot without a network, or without having been drained.
@@ -115,7 +117,7 @@ impl<'a> Exchange<'a> {
             RebootWay::OpenStack { cloud } => Some(cloud.clone()),
             RebootWay::Daemon | RebootWay::Ssh { .. } => None,
         };
-        Self { ctx, input, from, to, cloud, evidence: Vec::new(), outage: Outage::None }
+        Self { ctx, input, from, to, cloud, evidence: Vec::new(), outage: Outage::None, is_open: false }
     }
 
     /// On a cloud that is known, unless another one reboots the hosts.
@@ -123,30 +125,34 @@ impl<'a> Exchange<'a> {
         Self { cloud: self.cloud.or_else(|| Some(cloud.to_owned())), ..self }
     }
 
-    async fn carry_out(&mut self, held: &mut Held) -> WorkflowResult<()> {
+    async fn carry_out(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
         let report = self.look().await?;
-        self.change_over(&report, held).await?;
+        self.change_over(&report, changes).await?;
         self.clean_up(report.old_namespace).await
     }
 
     /// From the first copy to a cluster that is well on the new plugin.
-    pub(crate) async fn change_over(&mut self, report: &MigrationReport, held: &mut Held) -> WorkflowResult<()> {
+    pub(crate) async fn change_over(&mut self, report: &MigrationReport, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
         let copy = self.back_up(Some(report)).await?;
-        self.end_leftover(report, held).await?;
+        self.end_leftover(report, changes).await?;
         self.delete_host_policies(report).await?;
-        self.prepare(held).await?;
+        self.prepare(changes).await?;
         let boots = self.switch().await?;
         self.reboot(&boots).await?;
-        held.resume_health_checks(self.ctx).await?;
+        changes.resume_health_checks(self.ctx).await?;
         self.compare_egress(report, &copy).await
     }
 
     /// Ends the run, however it went.
-    pub(crate) async fn end(mut self, mut held: Held, done: WorkflowResult<()>) -> WorkflowResult<NetworkMigrated> {
+    pub(crate) async fn end(
+        mut self,
+        mut changes: TemporaryChanges,
+        done: WorkflowResult<()>,
+    ) -> WorkflowResult<NetworkMigrated> {
         if done.is_err() {
-            self.end_outage(&mut held).await;
+            self.end_outage(&mut changes).await;
         }
         let migrated = NetworkMigrated { from: self.from, to: self.to, evidence: self.evidence };
-        held.end(self.ctx, done.map(|()| migrated)).await
+        changes.end(self.ctx, done.map(|()| migrated)).await
     }
 }

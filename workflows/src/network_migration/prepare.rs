@@ -1,28 +1,43 @@
 //! The nodes are prepared: each drains and reboots once, pool by pool, while workloads go on.
 
+use std::time::Duration;
+
 use windlass_activities::network::infer::{InferStep, Inferred};
 use windlass_activities::network::operator::PrepareMigration;
 use windlass_activities::network::prepared::CheckPrepared;
 use windlass_engine::{Gate, WorkflowResult};
 
 use super::{Exchange, OWED};
-use crate::hold_still::Held;
-use crate::insist::insist;
-use crate::patience::HEALTH_LIMIT;
+use crate::limits::HEALTH_LIMIT;
+use crate::retry_or_ask::retry_or_ask;
+use crate::temporary_changes::TemporaryChanges;
+use crate::window::in_window;
+
+/// The first node to drain and reboot, on bare metal in nine of ten cases. All of the pools fit no window of a large cluster, and a
+/// rollout that has begun is best let finish.
+const FIRST_NODE_P90: Duration = Duration::from_secs(30 * 60);
 
 /// The gate before nodes are prepared.
 const PREPARE_GATE: &str = "prepare-nodes";
 
 impl Exchange<'_> {
     /// Has every node drained, prepared and rebooted, a pool's at a time, and proves it.
-    pub(super) async fn prepare(&self, held: &mut Held) -> WorkflowResult<()> {
+    pub(super) async fn prepare(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
         let ctx = self.ctx;
         let nodes: u32 = self.pools().await?.iter().map(|pool| pool.nodes).sum();
-        let question =
-            format!("Prepare {nodes} nodes for {}? Each drains and reboots once, pool by pool; workloads go on.", self.to);
+        let when = match &self.input.windows {
+            Some(_) => " This starts in the next maintenance window, and continues after it if the pools need longer.",
+            None => "",
+        };
+        let question = format!(
+            "Prepare {nodes} nodes for {}?\nEach drains and reboots once, pool by pool; workloads keep running.{when}\nThe network itself is \
+             switched later, after another approval. Rejecting ends the run; nothing was changed yet.",
+            self.to
+        );
         ctx.gate(Gate::new(PREPARE_GATE, question)).await?;
+        self.first_window().await?;
         // A health check would replace nodes that are long in booting.
-        held.hold_health_checks(ctx).await?;
+        changes.hold_health_checks(ctx).await?;
         self.owe()?;
         ctx.status(format!("preparing all nodes for {}", self.to));
         // Right before the change, because a person may have taken days to agree: a green that is older is no proof.
@@ -33,13 +48,25 @@ impl Exchange<'_> {
         self.proven().await
     }
 
+    /// Waits for the window in which the first change may be made, with the cluster healthy when it opens. A migration that was started by
+    /// hand does not wait: its nodes may be rebooting already.
+    pub(super) async fn first_window(&mut self) -> WorkflowResult<()> {
+        let Some(calendar) = self.input.windows.as_ref().filter(|_| !self.is_open && !self.input.adopt) else { return Ok(()) };
+        if self.ctx.patched("window-before-first-change") {
+            in_window(self.ctx, calendar, "prepare", &format!("prepare the nodes for {}", self.to), FIRST_NODE_P90).await?;
+            self.healthy("in-first-window").await?;
+        }
+        self.is_open = true;
+        Ok(())
+    }
+
     /// Proves that every node is prepared, and that the cluster is well.
     pub(super) async fn proven(&self) -> WorkflowResult<()> {
         self.prepared("prepared").await?;
         self.healthy("before-switch").await
     }
 
-    /// Looks whether every node is prepared; if a person has it looked at again, the migration is asked for anew where it was taken back.
+    /// Looks whether every node is prepared; if a person has it looked at again, the migration is requested again where it was withdrawn.
     pub(super) async fn prepared(&self, name: &str) -> WorkflowResult<()> {
         let step = |asked| async move {
             if asked > 0 {
@@ -49,7 +76,7 @@ impl Exchange<'_> {
             }
             self.ctx.run(CheckPrepared { to: self.to }).timeout(HEALTH_LIMIT).await
         };
-        insist(self.ctx, name, step).await.map(drop)
+        retry_or_ask(self.ctx, name, step).await.map(drop)
     }
 
     /// Waits for pools, wherever each of them is on its way.
@@ -66,8 +93,8 @@ impl Exchange<'_> {
     /// Notes that the migration is under way until it is ended.
     pub(super) fn owe(&self) -> WorkflowResult<()> {
         let text = format!(
-            "a migration of the network to {} is under way; `windlass resume` goes on; taking spec.migration out of \
-             networks.operator.openshift.io/cluster before the switch reboots every node once more",
+            "the migration of the network to {} is not finished. To continue: windlass resume. Removing spec.migration from \
+             networks.operator.openshift.io/cluster before the switch would reboot every node once more",
             self.to
         );
         self.ctx.hold(OWED, text, &self.from)

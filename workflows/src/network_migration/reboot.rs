@@ -9,9 +9,9 @@ use windlass_activities::network::reboot::{
 use windlass_engine::{RetryPolicy, Timestamp, WorkflowResult};
 
 use super::{Exchange, Outage};
-use crate::hold_still::Held;
-use crate::insist::insist;
-use crate::patience::PATIENT;
+use crate::limits::WAIT_RETRIES;
+use crate::retry_or_ask::retry_or_ask;
+use crate::temporary_changes::TemporaryChanges;
 use crate::{OVN_TO_SDN, SDN_TO_OVN};
 
 /// The vendor speaks of 20 minutes without an API; bare metal takes 20 for one boot.
@@ -61,7 +61,7 @@ impl Exchange<'_> {
         let unit = format!("windlass-reboot-{}-{}", self.ctx.run_id(), boot.node);
         let arm = ArmReboot { boot: boot.clone(), at, unit, way: way.clone() };
         let step = |_| self.ctx.run(arm.clone()).timeout(TELLING_LIMIT).retry(THROUGH_OUTAGE);
-        insist(self.ctx, &format!("arm-{}", boot.node), step).await.map(drop)
+        retry_or_ask(self.ctx, &format!("arm-{}", boot.node), step).await.map(drop)
     }
 
     /// Has the cloud reboot all nodes, the control plane last and its members side by side: the API goes with the second of them, and with
@@ -69,7 +69,8 @@ impl Exchange<'_> {
     pub(super) async fn reboot_servers(&self, boots: &Boots, cloud: &str) -> WorkflowResult<()> {
         let ctx = self.ctx;
         let read = ReadServers { cloud: cloud.to_owned(), boots: boots.clone() };
-        let servers = insist(ctx, "servers", |_| ctx.run(read.clone()).timeout(SERVERS_LIMIT).retry(THROUGH_OUTAGE)).await?;
+        let servers =
+            retry_or_ask(ctx, "servers", |_| ctx.run(read.clone()).timeout(SERVERS_LIMIT).retry(THROUGH_OUTAGE)).await?;
         let (workers, control_plane) =
             (servers.workers.chunks(SERVERS_AT_A_TIME), servers.control_plane.chunks(SERVERS_AT_A_TIME));
         for few in workers.chain(control_plane) {
@@ -82,12 +83,12 @@ impl Exchange<'_> {
     async fn reboot_server(&self, host: &HostServer, cloud: &str) -> WorkflowResult<()> {
         let reboot = RebootServer { cloud: cloud.to_owned(), host: host.clone() };
         let step = |_| self.ctx.run(reboot.clone()).timeout(SERVERS_LIMIT).retry(THROUGH_OUTAGE);
-        insist(self.ctx, &format!("reboot-{}", host.node), step).await.map(drop)
+        retry_or_ask(self.ctx, &format!("reboot-{}", host.node), step).await.map(drop)
     }
 
     /// Waits through the time without an API until every node is in another boot, and the cluster is well.
     pub(super) async fn reboot(&mut self, boots: &[Boot]) -> WorkflowResult<()> {
-        self.ctx.status("all nodes reboot; the API goes away and comes back");
+        self.ctx.status("all nodes are rebooting; the API will be unavailable for a while");
         self.back(boots).await?;
         if self.ctx.patched("pods-after-reboots") {
             self.reboot_stranded().await?;
@@ -99,7 +100,7 @@ impl Exchange<'_> {
     pub(super) async fn back(&mut self, boots: &[Boot]) -> WorkflowResult<()> {
         let ctx = self.ctx;
         let wait = self.reboots_of(boots);
-        let seen = insist(ctx, "reboots", |_| ctx.run(wait.clone()).timeout(REBOOTS_LIMIT).retry(PATIENT)).await?;
+        let seen = retry_or_ask(ctx, "reboots", |_| ctx.run(wait.clone()).timeout(REBOOTS_LIMIT).retry(WAIT_RETRIES)).await?;
         self.evidence.push(seen.evidence);
         self.outage = Outage::None;
         Ok(())
@@ -107,16 +108,16 @@ impl Exchange<'_> {
 
     /// A run that ends in the outage gives health checks back only when it has seen every node come back: they would replace nodes that
     /// boot. Nodes that nobody told to reboot are a person's, and the checks with them.
-    pub(super) async fn end_outage(&mut self, held: &mut Held) {
+    pub(super) async fn end_outage(&mut self, changes: &mut TemporaryChanges) {
         let boots = match std::mem::replace(&mut self.outage, Outage::None) {
             Outage::None => return,
-            Outage::Switched => return held.keep_health_checks(&self.still_out()),
+            Outage::Switched => return changes.keep_health_checks(&self.still_out()),
             Outage::Told(boots) => boots,
         };
-        self.ctx.status("waiting for the nodes that reboot, before health checks go on");
+        self.ctx.status("waiting for rebooting nodes before health checks are resumed");
         let wait = self.reboots_of(&boots);
-        if self.ctx.run(wait).timeout(REBOOTS_LIMIT).retry(PATIENT).await.is_err() {
-            held.keep_health_checks(&self.still_out());
+        if self.ctx.run(wait).timeout(REBOOTS_LIMIT).retry(WAIT_RETRIES).await.is_err() {
+            changes.keep_health_checks(&self.still_out());
         }
     }
 
@@ -130,8 +131,8 @@ impl Exchange<'_> {
         let (from, to) = (self.from, self.to);
         let workflow = if from == NetworkPlugin::OpenShiftSdn { SDN_TO_OVN } else { OVN_TO_SDN };
         format!(
-            "the network is switched from {from} to {to} and not every node was seen to reboot: `windlass adopt-procedure {workflow}` \
-             goes on; machine health checks stay paused until then, or they would replace nodes that boot"
+            "The network was switched from {from} to {to}, but not every node has rebooted. To continue: windlass adopt-procedure {workflow}. \
+             Machine health checks stay paused until then, or they would replace nodes that are booting"
         )
     }
 }

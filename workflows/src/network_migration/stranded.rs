@@ -8,7 +8,7 @@ use windlass_engine::{Gate, WorkflowError, WorkflowResult};
 
 use super::Exchange;
 use super::reboot::THROUGH_OUTAGE;
-use crate::insist::insist;
+use crate::retry_or_ask::retry_or_ask;
 
 /// Pods start within a few minutes of their node; images that are gone are loaded anew.
 const PODS_MINUTES: u32 = 15;
@@ -21,19 +21,19 @@ impl Exchange<'_> {
     /// Nodes on which pods don't come up are told to reboot once more, if a person says so.
     pub(super) async fn reboot_stranded(&mut self) -> WorkflowResult<()> {
         let look = || self.ctx.run(AwaitPods { minutes: PODS_MINUTES }).timeout(PODS_LIMIT).retry(THROUGH_OUTAGE);
-        let seen = insist(self.ctx, "pods", |_| look()).await?;
+        let seen = retry_or_ask(self.ctx, "pods", |_| look()).await?;
         if seen.stranded.is_empty() {
             return Ok(());
         }
         let question = format!(
-            "Reboot these nodes once more? Pods have not come up there for {PODS_MINUTES} minutes, and the vendor's advice is another \
-             reboot. Reject to go on without it.\n- {}",
+            "Reboot these nodes once more?\nPods there have not started for {PODS_MINUTES} minutes; the vendor recommends another reboot. \
+             Reject to continue without it.\n- {}",
             seen.evidence.replace("; ", "\n- ")
         );
         match self.ctx.gate(Gate::new(AGAIN_GATE, question)).await {
             Ok(_) => {}
             Err(WorkflowError::Rejected { .. }) => {
-                self.evidence.push(format!("not rebooted once more: {}", seen.evidence));
+                self.evidence.push(format!("not rebooted a second time: {}", seen.evidence));
                 return Ok(());
             }
             Err(cancelled) => return Err(cancelled),

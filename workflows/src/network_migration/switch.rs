@@ -23,9 +23,14 @@ impl Exchange<'_> {
     /// The point of no return: from here on only reboots bring the network back. Returns the boots that are to end.
     pub(super) async fn switch(&mut self) -> WorkflowResult<Vec<Boot>> {
         let ctx = self.ctx;
+        let when = match &self.input.windows {
+            Some(_) => "Approve to switch in the next maintenance window that is long enough.",
+            None => "Approve to switch now.",
+        };
         let question = format!(
-            "Switch the network from {} to {}? Pods lose it at once, on every node, until all nodes have rebooted together. The API \
-             will be away for 5 to 20 minutes, longer on bare metal. There is no way back but the same way once more.",
+            "Switch the network from {} to {}?\nThis is an outage: pods on all nodes lose their network immediately, until all \
+             nodes have rebooted. The API is unavailable for 5 to 20 minutes, longer on bare metal.\n{when} It can't be undone, \
+             only migrated back the same way. Rejecting ends the run; the nodes stay prepared.",
             self.from, self.to
         );
         let approval = ctx.gate(Gate::new(SWITCH_GATE, question)).await?;

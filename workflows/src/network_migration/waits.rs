@@ -9,8 +9,8 @@ use windlass_activities::verify::CheckHealth;
 use windlass_engine::{RetryPolicy, WorkflowResult};
 
 use super::Exchange;
-use crate::insist::insist;
-use crate::patience::{HEALTH_LIMIT, PATIENT};
+use crate::limits::{HEALTH_LIMIT, WAIT_RETRIES};
+use crate::retry_or_ask::retry_or_ask;
 
 /// A node takes 5 minutes in a cloud and 18 on bare metal; a drain that is blocked is called degraded after an hour.
 const NODE_LIMIT: Duration = Duration::from_secs(45 * 60);
@@ -29,8 +29,8 @@ impl Exchange<'_> {
         name: &str,
     ) -> WorkflowResult<()> {
         let wait = AwaitNetworkOperator { applied, migration };
-        let step = |_| self.ctx.run(wait.clone()).timeout(OPERATOR_LIMIT).retry(PATIENT);
-        insist(self.ctx, &format!("operator-{name}"), step).await.map(drop)
+        let step = |_| self.ctx.run(wait.clone()).timeout(OPERATOR_LIMIT).retry(WAIT_RETRIES);
+        retry_or_ask(self.ctx, &format!("operator-{name}"), step).await.map(drop)
     }
 
     /// The pools that have nodes, each with the configuration that it has.
@@ -55,18 +55,19 @@ impl Exchange<'_> {
         let waits = pools.iter().map(|pool| async move {
             let wait = AwaitPool { pool: pool.name.clone(), was: moves.then(|| pool.target.clone()) };
             let limit = NODE_LIMIT * pool.nodes.max(1) + POOL_MARGIN;
-            insist(ctx, &format!("{name}-{}", pool.name), |_| ctx.run(wait.clone()).timeout(limit).retry(PATIENT)).await
+            retry_or_ask(ctx, &format!("{name}-{}", pool.name), |_| ctx.run(wait.clone()).timeout(limit).retry(WAIT_RETRIES))
+                .await
         });
         ctx.all(waits).await.into_iter().collect::<WorkflowResult<Vec<_>>>().map(drop)
     }
 
     pub(crate) async fn healthy(&self, name: &str) -> WorkflowResult<()> {
-        self.healthy_with(PATIENT, name).await
+        self.healthy_with(WAIT_RETRIES, name).await
     }
 
     pub(super) async fn healthy_with(&self, retry: RetryPolicy, name: &str) -> WorkflowResult<()> {
         let check = CheckHealth { before_hop: false };
-        insist(self.ctx, &format!("health-{name}"), |_| self.ctx.run(check.clone()).timeout(HEALTH_LIMIT).retry(retry))
+        retry_or_ask(self.ctx, &format!("health-{name}"), |_| self.ctx.run(check.clone()).timeout(HEALTH_LIMIT).retry(retry))
             .await
             .map(drop)
     }

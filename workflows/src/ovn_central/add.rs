@@ -10,7 +10,7 @@ use windlass_activities::ovn::label::LabelNode;
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
 use super::{CentralChanged, CentralTerms, DISK_LIMIT, Exchange, look};
-use crate::insist::insist;
+use crate::retry_or_ask::retry_or_ask;
 
 /// What is to be done.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -38,44 +38,54 @@ async fn add(
     check: CheckCentral,
 ) -> WorkflowResult<CentralChanged> {
     let address = joining(report.joining)?;
-    exchange.clear(node, address).await?;
-    exchange.ready(check, &format!("take {node} into ovn-central"), report.nodes).await?;
+    let stale = exchange.clear(node, address).await?;
+    exchange.ready(check, &format!("add {node} to ovn-central"), report.nodes).await?;
+    exchange.put_stale_aside(stale, node, address).await?;
     exchange.take_in(node, address).await?;
     exchange.finish(report.central.node_ips.clone()).await
 }
 
 /// The address that a look found for a node that shall join.
 pub(super) fn joining(found: Option<IpAddr>) -> WorkflowResult<IpAddr> {
-    found.ok_or_else(|| WorkflowError::Failed("the node that shall join has no address".to_owned()))
+    found.ok_or_else(|| WorkflowError::Failed("the node to add has no address".to_owned()))
 }
 
 impl Exchange<'_> {
-    /// Nothing of an earlier membership may lie on the disk of a node that joins; found before anything is changed.
-    pub(super) async fn clear(&mut self, node: &NodeName, address: IpAddr) -> WorkflowResult<()> {
-        self.ctx.status(format!("looking at the disk of {node}"));
+    /// Nothing of an earlier membership may lie on the disk of a node that joins; found before anything is changed. Tells whether there are
+    /// files that are to be moved once the window is open.
+    pub(super) async fn clear(&mut self, node: &NodeName, address: IpAddr) -> WorkflowResult<bool> {
+        self.ctx.status(format!("checking the disk of {node} for old databases"));
         self.reach_disks()?;
         let look = LookAtDirectory { node: node.clone(), address, access: self.access.clone() };
-        let found = insist(self.ctx, &format!("look-{node}"), |_| self.ctx.run(look.clone()).timeout(DISK_LIMIT)).await?;
+        let found = retry_or_ask(self.ctx, &format!("look-{node}"), |_| self.ctx.run(look.clone()).timeout(DISK_LIMIT)).await?;
         if found.stale.is_empty() {
-            return Ok(());
+            return Ok(false);
         }
         if self.terms.move_stale {
-            return self.put_aside(node, address).await;
+            if self.terms.windows.is_some() && self.ctx.patched("window-before-first-change") {
+                return Ok(true);
+            }
+            return self.put_aside(node, address).await.map(|()| false);
         }
         let owner = if found.belongs_to.is_empty() { String::new() } else { format!(" (of {})", found.belongs_to.join(", ")) };
         Err(WorkflowError::Failed(format!(
-            "{node} has files of an earlier membership in {DIRECTORY}: {}{owner}; a member that begins with them never gets in. \
+            "{node} has databases of an earlier membership in {DIRECTORY}: {}{owner}. A member that starts with them can't join. \
              Plan again with --move-stale to have them moved aside, or move them by hand. Nothing was changed",
             found.stale.join(", "),
         )))
     }
 
+    /// Moves the files that were found before the window.
+    pub(super) async fn put_stale_aside(&mut self, stale: bool, node: &NodeName, address: IpAddr) -> WorkflowResult<()> {
+        if stale { self.put_aside(node, address).await } else { Ok(()) }
+    }
+
     /// Into the Deployment, from where its pod joins both databases, then into the clients' addresses.
     pub(super) async fn take_in(&mut self, node: &NodeName, address: IpAddr) -> WorkflowResult<()> {
-        self.ctx.status(format!("taking {node} into ovn-central"));
+        self.ctx.status(format!("adding {node} to ovn-central"));
         let before = self.node_ips.clone();
         let label = LabelNode { node: node.clone(), central: true };
-        insist(self.ctx, &format!("label-{node}"), |_| self.ctx.run(label.clone())).await?;
+        retry_or_ask(self.ctx, &format!("label-{node}"), |_| self.ctx.run(label.clone())).await?;
         // The new address comes last: a pod whose address is first and that finds no leader founds a cluster of its own.
         let members = before.iter().copied().chain([address]).collect();
         self.set_members(&format!("with-{node}"), members).await?;

@@ -9,8 +9,8 @@ use windlass_activities::ovn::list;
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
 use super::Exchange;
-use crate::insist::insist;
-use crate::patience::PATIENT;
+use crate::limits::WAIT_RETRIES;
+use crate::retry_or_ask::retry_or_ask;
 
 /// One node after the other, each within minutes; a thousand of them take a working day.
 const CLIENT_LIMIT: Duration = Duration::from_secs(12 * 3600);
@@ -22,7 +22,7 @@ impl Exchange<'_> {
     /// Tells every workload the members' addresses as they are now.
     pub(super) async fn tell_clients(&mut self, name: &str) -> WorkflowResult<()> {
         for client in self.clients.clone() {
-            self.ctx.status(format!("telling {} where the databases are", client.name));
+            self.ctx.status(format!("updating the database addresses of {}", client.name));
             self.tell(name, &client).await?;
         }
         for client in &mut self.clients {
@@ -34,10 +34,10 @@ impl Exchange<'_> {
     async fn tell(&self, name: &str, client: &Client) -> WorkflowResult<()> {
         let (ctx, addresses) = (self.ctx, self.node_ips.clone());
         let set = SetDatabaseAddresses { client: client.clone(), addresses: addresses.clone() };
-        insist(ctx, &format!("tell-{}-{name}", client.name), |_| ctx.run(set.clone())).await?;
+        retry_or_ask(ctx, &format!("tell-{}-{name}", client.name), |_| ctx.run(set.clone())).await?;
         let wait = AwaitClient { client: client.clone(), addresses: addresses.clone() };
-        let step = |_| ctx.run(wait.clone()).timeout(CLIENT_LIMIT).retry(PATIENT);
-        let rolled = insist(ctx, &format!("await-{}-{name}", client.name), step).await?;
+        let step = |_| ctx.run(wait.clone()).timeout(CLIENT_LIMIT).retry(WAIT_RETRIES);
+        let rolled = retry_or_ask(ctx, &format!("await-{}-{name}", client.name), step).await?;
         if !client.on_delete && !rolled.held_up {
             return Ok(());
         }
@@ -47,7 +47,7 @@ impl Exchange<'_> {
         for pod in stale {
             let restart = RestartOvsPod { client: client.clone(), pod: pod.clone() };
             let step = |_| ctx.run(restart.clone()).timeout(POD_LIMIT);
-            insist(ctx, &format!("restart-{}-{}-{name}", client.name, pod.node), step).await?;
+            retry_or_ask(ctx, &format!("restart-{}-{}-{name}", client.name, pod.node), step).await?;
         }
         Ok(())
     }
@@ -63,7 +63,7 @@ pub(super) async fn listed(ctx: &WorkflowContext, node_ips: &[IpAddr]) -> Workfl
         return Ok(clients);
     }
     Err(WorkflowError::Failed(format!(
-        "OVN_DB_IPS and NODE_IPS differ: ovn-central {}, {}; bring them in line, then plan again. Nothing was changed",
+        "OVN_DB_IPS and NODE_IPS differ: ovn-central {}, {}. Make them the same, then plan again. Nothing was changed",
         list(node_ips),
         other.join(", "),
     )))

@@ -27,8 +27,8 @@ pub use remove::{OvnCentralRemove, ovn_central_remove};
 pub use replace::{OvnCentralReplace, ovn_central_replace};
 pub use terms::{CentralTerms, Pins};
 
-use crate::insist::insist;
-use crate::patience::PATIENT;
+use crate::limits::WAIT_RETRIES;
+use crate::retry_or_ask::retry_or_ask;
 use crate::window::in_window;
 
 /// Both pods of a pair restart one after the other, each within a minute or two; images may have to be pulled.
@@ -81,7 +81,7 @@ struct Exchange<'a> {
 
 /// Looks at everything before anything is changed, and stops if it is not as the plan saw it.
 async fn look(ctx: &WorkflowContext, terms: &CentralTerms, check: CheckCentral) -> WorkflowResult<CentralReport> {
-    ctx.status("looking at ovn-central before anything is changed");
+    ctx.status("checking ovn-central before anything is changed");
     let report = ctx.run(check).await?;
     if !report.blockers.is_empty() {
         return Err(WorkflowError::Failed(format!("ovn-central can't be changed now:\n{}", report.blockers.join("\n"))));
@@ -127,8 +127,8 @@ impl<'a> Exchange<'a> {
 
     /// From the first write to the last, the databases, `NODE_IPS`, the labels and the clients do not say the same.
     fn owe(&self) -> WorkflowResult<()> {
-        let text = "ovn-central is between two sets of members: its databases, NODE_IPS, labels and clients must be brought in line \
-                    (`windlass resume` goes on; by hand, see docs/ovn-central.md)";
+        let text = "the change of ovn-central's members is not finished: its databases, NODE_IPS, labels and clients may differ. To continue: \
+                    windlass resume. By hand: see docs/ovn-central.md";
         self.ctx.hold(OWED, text, &self.node_ips)
     }
 
@@ -137,7 +137,7 @@ impl<'a> Exchange<'a> {
         for (database, _) in self.clusters.clone() {
             let copy = BackUpDatabase { database, folder: folder.clone() };
             let step = |_| self.ctx.run(copy.clone()).timeout(BACKUP_LIMIT);
-            let copy = insist(self.ctx, &format!("backup-{database}"), step).await?;
+            let copy = retry_or_ask(self.ctx, &format!("backup-{database}"), step).await?;
             self.evidence.push(format!("{database} database: {} ({} bytes, sha256 {})", copy.path, copy.bytes, copy.sha256));
         }
         Ok(())
@@ -148,8 +148,8 @@ impl<'a> Exchange<'a> {
         let mut evidence = Vec::new();
         for &(database, cluster) in self.clusters.iter().filter(|(database, _)| databases.contains(database)) {
             let wait = AwaitMembers { database, cluster, members: members.to_vec() };
-            let step = |_| self.ctx.run(wait.clone()).timeout(MEMBERS_LIMIT).retry(PATIENT);
-            let agreed = insist(self.ctx, &format!("members-{database}-{name}"), step).await?;
+            let step = |_| self.ctx.run(wait.clone()).timeout(MEMBERS_LIMIT).retry(WAIT_RETRIES);
+            let agreed = retry_or_ask(self.ctx, &format!("members-{database}-{name}"), step).await?;
             evidence.push(format!("{database} database: {}", agreed.evidence));
         }
         Ok(evidence)
@@ -159,9 +159,10 @@ impl<'a> Exchange<'a> {
     async fn set_members(&mut self, name: &str, node_ips: Vec<IpAddr>) -> WorkflowResult<()> {
         let ctx = self.ctx;
         let set = SetCentralMembers { node_ips: node_ips.clone(), was: self.node_ips.clone() };
-        insist(ctx, &format!("set-{name}"), |_| ctx.run(set.clone())).await?;
+        retry_or_ask(ctx, &format!("set-{name}"), |_| ctx.run(set.clone())).await?;
         let wait = AwaitCentralRollout { node_ips: node_ips.clone() };
-        insist(ctx, &format!("rollout-{name}"), |_| ctx.run(wait.clone()).timeout(ROLLOUT_LIMIT).retry(PATIENT)).await?;
+        retry_or_ask(ctx, &format!("rollout-{name}"), |_| ctx.run(wait.clone()).timeout(ROLLOUT_LIMIT).retry(WAIT_RETRIES))
+            .await?;
         self.node_ips = node_ips;
         self.agree(name, &Database::BOTH, &self.node_ips).await.map(drop)
     }
@@ -172,15 +173,15 @@ impl<'a> Exchange<'a> {
             return Ok(());
         }
         self.reaches_disks = true;
-        let text = "pods windlass-host-… in kube-system reach the disks of nodes, each for one step; by hand: \
+        let text = "pods windlass-host-… in kube-system read the disks of nodes, each for one step. To delete them by hand: \
                     kubectl delete pod -n kube-system -l app.kubernetes.io/managed-by=windlass";
         self.ctx.hold(HOST_PODS, text, &None::<String>)
     }
 
-    /// However it ended, cancelled too: no pod of ours stays out. A member that is half way in or out stays owed.
+    /// However it ended, cancelled too: no pod of ours stays out. A member that is half-way in or out stays owed.
     async fn end(self, outcome: WorkflowResult<CentralChanged>) -> WorkflowResult<CentralChanged> {
         if self.reaches_disks {
-            match insist(self.ctx, HOST_PODS, |_| self.ctx.run(SweepHostPods {})).await {
+            match retry_or_ask(self.ctx, HOST_PODS, |_| self.ctx.run(SweepHostPods {})).await {
                 Ok(_) => self.ctx.give_back(HOST_PODS),
                 Err(left) => return outcome.and(Err(left)),
             }
@@ -190,7 +191,7 @@ impl<'a> Exchange<'a> {
 
     /// The last look: both databases whole, with exactly these members.
     async fn finish(&mut self, from: Vec<IpAddr>) -> WorkflowResult<CentralChanged> {
-        self.ctx.status("looking at the result");
+        self.ctx.status("checking the result");
         let seen = self.agree("at-the-end", &Database::BOTH, &self.node_ips).await?;
         self.evidence.extend(seen);
         self.ctx.give_back(OWED);
@@ -211,12 +212,13 @@ fn question(leaving: &Leaving, members: usize) -> String {
     let each: Vec<String> = each.collect();
     let rest = members.saturating_sub(1);
     let outage = if rest == 2 {
-        " Two members are left: while each of them restarts, nothing can be written to the databases; existing traffic goes on."
+        " Only two members are left: while either of them restarts, the databases are read-only; existing traffic continues."
     } else {
         ""
     };
     format!(
-        "Take {} out of ovn-central? It is server {}. A server that was taken out can never come back under its id.{outage}",
+        "Remove {} from ovn-central?\nIt is server {}. A server that was removed can't come back under its old id.{outage}\nRejecting ends \
+         the run; nothing was changed yet.",
         leaving.in_words(),
         each.join(" and "),
     )

@@ -12,7 +12,7 @@ use windlass_activities::ovn::label::LabelNode;
 use windlass_engine::{Gate, WorkflowContext, WorkflowError, WorkflowResult};
 
 use super::{CentralChanged, CentralTerms, DISK_LIMIT, Exchange, kick_gate, look, question};
-use crate::insist::insist;
+use crate::retry_or_ask::retry_or_ask;
 
 /// What is to be done.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -36,14 +36,14 @@ pub async fn ovn_central_remove(ctx: WorkflowContext, input: OvnCentralRemove) -
 async fn remove(exchange: &mut Exchange<'_>, report: &CentralReport, check: CheckCentral) -> WorkflowResult<CentralChanged> {
     let leaving = leaving(report.leaving.as_ref())?;
     exchange.ask(leaving).await?;
-    exchange.ready(check, &format!("take {} out of ovn-central", leaving.node), report.nodes).await?;
+    exchange.ready(check, &format!("remove {} from ovn-central", leaving.node), report.nodes).await?;
     exchange.take_out(leaving).await?;
     exchange.finish(report.central.node_ips.clone()).await
 }
 
 /// The member that a look found for a node that shall leave.
 pub(super) fn leaving(found: Option<&Leaving>) -> WorkflowResult<&Leaving> {
-    found.ok_or_else(|| WorkflowError::Failed("the node that shall leave was not found among the members".to_owned()))
+    found.ok_or_else(|| WorkflowError::Failed("the node to remove is not a member".to_owned()))
 }
 
 impl Exchange<'_> {
@@ -62,7 +62,7 @@ impl Exchange<'_> {
         let voters: Vec<IpAddr> = rest.iter().copied().chain([address]).collect();
         for server in &leaving.servers {
             let database = server.database;
-            self.ctx.status(format!("taking {node} out of the {database} database"));
+            self.ctx.status(format!("removing {node} from the {database} database"));
             let kick = KickServer {
                 database,
                 cluster: server.cluster,
@@ -71,23 +71,23 @@ impl Exchange<'_> {
                 short: server.short.clone(),
                 voters: voters.clone(),
             };
-            insist(self.ctx, &format!("kick-{database}-{node}"), |_| self.ctx.run(kick.clone())).await?;
+            retry_or_ask(self.ctx, &format!("kick-{database}-{node}"), |_| self.ctx.run(kick.clone())).await?;
             // The next database only once this one is sure: never two changes at a time.
             self.agree(&format!("without-{node}"), &[database], &rest).await?;
         }
-        self.ctx.status(format!("taking {node} out of the deployment"));
+        self.ctx.status(format!("removing {node} from the deployment"));
         if !leaving.gone {
             let unlabel = LabelNode { node: node.clone(), central: false };
-            insist(self.ctx, &format!("unlabel-{node}"), |_| self.ctx.run(unlabel.clone())).await?;
+            retry_or_ask(self.ctx, &format!("unlabel-{node}"), |_| self.ctx.run(unlabel.clone())).await?;
         }
         // Its pod goes first, by name: a ReplicaSet that is made smaller would choose one for itself, perhaps a healthy one.
         let remove = RemoveCentralPod { node: node.clone(), address };
-        insist(self.ctx, &format!("pod-{node}"), |_| self.ctx.run(remove.clone())).await?;
+        retry_or_ask(self.ctx, &format!("pod-{node}"), |_| self.ctx.run(remove.clone())).await?;
         self.set_members(&format!("without-{node}"), rest).await?;
         self.tell_clients(&format!("without-{node}")).await?;
         if leaving.gone && matches!(self.access, HostAccess::Pod { .. }) {
             // No pod reaches a machine that is no node; what joins is looked at before, whatever it was.
-            self.evidence.push(format!("{address} is no node any more: what lies in {DIRECTORY} on its disk was left there"));
+            self.evidence.push(format!("{address} is no longer a node: the files in {DIRECTORY} on its disk were left there"));
             return Ok(());
         }
         self.put_aside(node, address).await
@@ -99,8 +99,9 @@ impl Exchange<'_> {
         self.reach_disks()?;
         let (access, marker) = (self.access.clone(), self.ctx.run_id().to_string());
         let aside = MoveDirectoryAside { node: node.clone(), address, access, marker };
-        let moved = insist(self.ctx, &format!("directory-{node}"), |_| self.ctx.run(aside.clone()).timeout(DISK_LIMIT)).await?;
-        self.evidence.extend(moved.to.map(|to| format!("the databases of {node} lie in {to} on its disk")));
+        let moved =
+            retry_or_ask(self.ctx, &format!("directory-{node}"), |_| self.ctx.run(aside.clone()).timeout(DISK_LIMIT)).await?;
+        self.evidence.extend(moved.to.map(|to| format!("the databases of {node} were moved to {to} on its disk")));
         Ok(())
     }
 }

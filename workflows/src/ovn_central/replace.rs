@@ -43,11 +43,10 @@ async fn replace(
     check: CheckCentral,
 ) -> WorkflowResult<CentralChanged> {
     let (old, address) = (leaving(report.leaving.as_ref())?, joining(report.joining)?);
-    if !input.is_same() {
-        exchange.clear(&input.with, address).await?;
-    }
+    let stale = !input.is_same() && exchange.clear(&input.with, address).await?;
     exchange.ask(old).await?;
-    exchange.ready(check, &format!("exchange {} for {} in ovn-central", input.node, input.with), report.nodes).await?;
+    exchange.ready(check, &format!("replace {} with {} in ovn-central", input.node, input.with), report.nodes).await?;
+    exchange.put_stale_aside(stale, &input.with, address).await?;
     if input.add_first {
         exchange.take_in(&input.with, address).await?;
         exchange.take_out(old).await?;

@@ -10,14 +10,14 @@ use windlass_engine::{Gate, RetryPolicy, Timestamp, WorkflowContext, WorkflowErr
 const LOOK_AGAIN: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// The watching must not park the run that it watches over.
-const FOR_EVER: RetryPolicy =
+const UNLIMITED: RetryPolicy =
     RetryPolicy { initial: Duration::from_secs(60), factor: 2.0, longest: Duration::from_secs(6 * 3600), attempts: u32::MAX };
 
 /// Reads the deadlines now and then, and asks a person before one of them bites. Ends only when the run is cancelled.
 pub(super) async fn watch(ctx: &WorkflowContext, paused: &[PausedPool]) {
     let mut shown = BTreeSet::new();
     loop {
-        let deadlines = match ctx.run(ReadDeadlines { paused: paused.to_vec() }).retry(FOR_EVER).await {
+        let deadlines = match ctx.run(ReadDeadlines { paused: paused.to_vec() }).retry(UNLIMITED).await {
             Ok(deadlines) => deadlines,
             // Whatever can't be read now is looked at again with the next look.
             Err(WorkflowError::Activity { .. }) => Vec::new(),
@@ -29,7 +29,7 @@ pub(super) async fn watch(ctx: &WorkflowContext, paused: &[PausedPool]) {
                 return;
             }
         }
-        if ctx.sleep_until(next_look(&deadlines, ctx.now())).because("the next look at the deadlines").await.is_err() {
+        if ctx.sleep_until(next_look(&deadlines, ctx.now())).because("the next deadline check").await.is_err() {
             return;
         }
     }
@@ -38,9 +38,12 @@ pub(super) async fn watch(ctx: &WorkflowContext, paused: &[PausedPool]) {
 /// A rejection is an answer too: the person has seen it. Only a cancellation is handed on.
 async fn ask(ctx: &WorkflowContext, deadline: &Deadline, number: usize) -> Result<(), WorkflowError> {
     let question = format!(
-        "{} ends at {} ({}). {}\nLet the pools go before that: `windlass resume RUN --now` lets a step begin outside of its window. \
-         Approve to say that you have seen this.",
-        deadline.what, deadline.at, deadline.source, deadline.consequence
+        "Deadline ahead: {} at {} ({}).\n{}\nUnpause the pools before that. If no window comes in time, `windlass resume --now` starts the \
+         next step outside of one.\nEither answer only confirms that you have seen this; the run continues.",
+        deadline.what,
+        deadline.at.to_datetime().format("%Y-%m-%d %H:%M UTC"),
+        deadline.source,
+        deadline.consequence
     );
     match ctx.gate(Gate::new(format!("deadline-{number}"), question)).await {
         Ok(_) | Err(WorkflowError::Rejected { .. }) => Ok(()),

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use windlass_activities::health::ProbeHealth;
 use windlass_activities::verify::CheckHealth;
-use windlass_engine::{WorkflowContext, WorkflowResult};
+use windlass_engine::{Timestamp, WorkflowContext, WorkflowResult};
 
-use crate::insist::insist;
-use crate::patience::{HEALTH_LIMIT, PATIENT};
+use crate::limits::{HEALTH_LIMIT, WAIT_RETRIES};
+use crate::retry_or_ask::retry_or_ask;
 use crate::terms::Terms;
 use crate::window::in_window;
 
@@ -23,27 +23,51 @@ pub(super) struct Disruptive<'a> {
     pub(super) before_hop: bool,
 }
 
-/// Waits for the window and for the cluster's health; if the one is over before the other is there, for the next window.
-pub(super) async fn ready(ctx: &WorkflowContext, terms: &Terms, step: &Disruptive<'_>) -> WorkflowResult<()> {
+/// Waits for the window and for the cluster's health; if the window is over before the cluster is healthy, for the next one. Gives the
+/// latest moment to start, none if the step is bound to no window.
+pub(super) async fn ready(ctx: &WorkflowContext, terms: &Terms, step: &Disruptive<'_>) -> WorkflowResult<Option<Timestamp>> {
     loop {
         let latest_start = match &terms.windows {
             Some(calendar) => in_window(ctx, calendar, step.name, step.what, step.needs).await?,
             None => None,
         };
-        healthy(ctx, terms, step).await?;
-        if latest_start.is_none_or(|latest| ctx.now() <= latest) {
-            return Ok(());
+        if healthy_by(ctx, terms, step, latest_start).await? {
+            return Ok(latest_start);
         }
-        ctx.status(format!("{}: the cluster became healthy too late in the window", step.what));
     }
 }
 
+/// The same for a step whose window was waited for already: only if too much of it has passed, the next one is waited for.
+pub(super) async fn still_ready(
+    ctx: &WorkflowContext,
+    terms: &Terms,
+    step: &Disruptive<'_>,
+    latest_start: Option<Timestamp>,
+) -> WorkflowResult<()> {
+    if healthy_by(ctx, terms, step, latest_start).await? { Ok(()) } else { ready(ctx, terms, step).await.map(drop) }
+}
+
+/// Waits until the cluster is healthy; tells whether that was in time.
+async fn healthy_by(
+    ctx: &WorkflowContext,
+    terms: &Terms,
+    step: &Disruptive<'_>,
+    latest_start: Option<Timestamp>,
+) -> WorkflowResult<bool> {
+    healthy(ctx, terms, step).await?;
+    let in_time = latest_start.is_none_or(|latest| ctx.now() <= latest);
+    if !in_time {
+        ctx.status(format!("too late in this window to {}: waiting for the next one", step.what));
+    }
+    Ok(in_time)
+}
+
 async fn healthy(ctx: &WorkflowContext, terms: &Terms, step: &Disruptive<'_>) -> WorkflowResult<()> {
-    let check = |_| ctx.run(CheckHealth { before_hop: step.before_hop }).timeout(HEALTH_LIMIT).retry(PATIENT);
-    insist(ctx, &format!("health-before-{}", step.name), check).await?;
+    let check = |_| ctx.run(CheckHealth { before_hop: step.before_hop }).timeout(HEALTH_LIMIT).retry(WAIT_RETRIES);
+    retry_or_ask(ctx, &format!("health-before-{}", step.name), check).await?;
     if terms.probes.is_empty() {
         return Ok(());
     }
     let probe = ProbeHealth { probes: terms.probes.clone(), label: format!("before {}", step.name) };
-    insist(ctx, &format!("probes-before-{}", step.name), |_| ctx.run(probe.clone())).await.map(drop)
+    retry_or_ask(ctx, &format!("probes-before-{}", step.name), |_| ctx.run(probe.clone())).await.map(drop)
 }

@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
-use windlass_activities::admin_ack::{AcknowledgeGate, ReadGates};
+use windlass_activities::admin_ack::{self, AcknowledgeGate, ReadGates};
 use windlass_activities::channel::AwaitUpdatesRetrieved;
 use windlass_activities::release::{Hop, Minor, Release, ResolveHop};
 use windlass_activities::target::CheckRisks;
 use windlass_activities::update::{AwaitControlPlane, ReadUpdateState, RequestUpdate};
 use windlass_engine::{Gate, WorkflowContext, WorkflowResult};
 
-use crate::insist::insist;
-use crate::patience::PATIENT;
+use crate::limits::WAIT_RETRIES;
+use crate::retry_or_ask::retry_or_ask;
 use crate::update::Update;
-use crate::update::begin::{Disruptive, ready};
+use crate::update::before_window::Agreed;
+use crate::update::begin::{Disruptive, ready, still_ready};
 
 /// Half of the measured control-plane updates take 81 minutes, nine in ten under 15 hours; past that a person looks anyway, and
 /// with the retries below that is when the run parks.
@@ -21,22 +22,32 @@ const HOP_LIMIT: Duration = Duration::from_secs(4 * 3600);
 /// The operator reads the graph every few minutes and at once after a change of the channel.
 const OFFER_LIMIT: Duration = Duration::from_secs(1800);
 
-/// Takes the control plane along one hop.
-pub(super) async fn hop(ctx: &WorkflowContext, update: &Update<'_>, name: &str, hop: &Hop) -> WorkflowResult<Release> {
-    ctx.status(format!("{name}: to {}", hop.minor));
-    // Read before anybody is asked anything: whoever retargets the cluster while a gate waits is noticed, not overruled.
-    let seen = ctx.run(ReadUpdateState {}).await?;
+/// Takes the control plane along one hop. What was agreed before the first window is not asked again.
+pub(super) async fn hop(
+    ctx: &WorkflowContext,
+    update: &Update<'_>,
+    name: &str,
+    hop: &Hop,
+    agreed: Option<Agreed>,
+) -> WorkflowResult<Release> {
+    ctx.status(format!("control plane to {}", hop.minor));
+    let hop = agreed.as_ref().map_or(hop, |agreed| &agreed.hop);
+    // Read before anyone is asked anything: if the cluster is retargeted while a gate waits, that is noticed, not overruled.
+    let seen = match &agreed {
+        Some(agreed) => agreed.seen.clone(),
+        None => ctx.run(ReadUpdateState {}).await?,
+    };
     let release = match &hop.release {
         Some(release) if seen.asks_for(release) => release.clone(),
-        Some(_) | None => prepare(ctx, update, name, hop).await?,
+        Some(_) | None => prepare(ctx, update, name, hop, agreed.as_ref()).await?,
     };
-    let updated = insist(ctx, name, |tries| {
+    let updated = retry_or_ask(ctx, name, |tries| {
         let (release, seen) = (release.clone(), seen.clone());
         let accepted_risks = update.terms.accepted_risks.clone();
         async move {
             let seen = if tries == 0 { seen } else { ctx.run(ReadUpdateState {}).await? };
             ctx.run(RequestUpdate { release: release.clone(), seen, accepted_risks }).await?;
-            ctx.run(AwaitControlPlane { release }).timeout(HOP_LIMIT).retry(PATIENT).await
+            ctx.run(AwaitControlPlane { release }).timeout(HOP_LIMIT).retry(WAIT_RETRIES).await
         }
     })
     .await?;
@@ -47,7 +58,13 @@ pub(super) async fn hop(ctx: &WorkflowContext, update: &Update<'_>, name: &str, 
 }
 
 /// Everything that must be so before a hop: its release offered, the vendor's questions answered, the cluster healthy.
-async fn prepare(ctx: &WorkflowContext, update: &Update<'_>, name: &str, hop: &Hop) -> WorkflowResult<Release> {
+async fn prepare(
+    ctx: &WorkflowContext,
+    update: &Update<'_>,
+    name: &str,
+    hop: &Hop,
+    agreed: Option<&Agreed>,
+) -> WorkflowResult<Release> {
     if let Some(channel) = update.channel {
         let wait = AwaitUpdatesRetrieved {
             channel: channel.clone(),
@@ -55,44 +72,80 @@ async fn prepare(ctx: &WorkflowContext, update: &Update<'_>, name: &str, hop: &H
             minor: hop.release.is_none().then_some(hop.minor).filter(|_| ctx.patched("offers-of-minor")),
             accepted_risks: update.terms.accepted_risks.clone(),
         };
-        insist(ctx, &format!("{name}-offered"), |_| ctx.run(wait.clone()).timeout(OFFER_LIMIT).retry(PATIENT)).await?;
+        retry_or_ask(ctx, &format!("{name}-offered"), |_| ctx.run(wait.clone()).timeout(OFFER_LIMIT).retry(WAIT_RETRIES)).await?;
     }
-    let release = if let Some(release) = &hop.release {
-        release.clone()
-    } else {
-        let resolve = ResolveHop { minor: hop.minor, accept_risks: update.terms.accepted_risks.clone() };
-        insist(ctx, &format!("{name}-release"), |_| ctx.run(resolve.clone())).await?
+    let release = pin(ctx, update, name, hop).await?;
+    let prepared_for = match (&update.terms.credentials, agreed) {
+        (_, Some(agreed)) => agreed.credentials.clone(),
+        (Some(spec), None) => crate::credentials::agree(ctx, name, &release, spec).await?,
+        (None, None) => None,
     };
-    if let Some(spec) = &update.terms.credentials {
-        crate::credentials::prepare(ctx, name, &release, spec).await?;
+    if let Some(version) = prepared_for {
+        crate::credentials::declare(ctx, name, version).await?;
     }
-    let new_minor = Minor::of(&release.version) != Minor::of(&update.from.version);
-    if new_minor {
-        acknowledge(ctx, name, &release).await?;
+    let new_minor = leaves_minor(update, &release);
+    let acknowledged = match agreed {
+        Some(agreed) => agreed.acknowledged.clone(),
+        None if new_minor => agree_to_acknowledge(ctx, name, &release).await?,
+        None => Vec::new(),
+    };
+    for gate in acknowledged {
+        ctx.run(AcknowledgeGate { gate }).await?;
     }
-    let what = format!("update the control plane to {}", release.title());
-    let needs = Duration::from_secs(update.terms.estimates().hop.p90_seconds);
-    ready(ctx, update.terms, &Disruptive { name, what: &what, needs, before_hop: new_minor }).await?;
+    let step = Disruptive { name, what: &title(&release), needs: needed(update), before_hop: new_minor };
+    match agreed {
+        Some(agreed) => still_ready(ctx, update.terms, &step, agreed.latest_start).await?,
+        None => drop(ready(ctx, update.terms, &step).await?),
+    }
     if !update.terms.accepted_risks.is_empty() {
         let check = CheckRisks { release: release.clone(), accepted: update.terms.accepted_risks.clone() };
-        insist(ctx, &format!("{name}-risks"), |_| ctx.run(check.clone())).await?;
+        retry_or_ask(ctx, &format!("{name}-risks"), |_| ctx.run(check.clone())).await?;
     }
     Ok(release)
 }
 
-/// Shows a person what the vendor wants to be sworn before this hop, and writes it down for the cluster.
-async fn acknowledge(ctx: &WorkflowContext, name: &str, release: &Release) -> WorkflowResult<()> {
+/// The release of a hop; the newest that the cluster recommends now if none could be pinned before.
+pub(super) async fn pin(ctx: &WorkflowContext, update: &Update<'_>, name: &str, hop: &Hop) -> WorkflowResult<Release> {
+    if let Some(release) = &hop.release {
+        return Ok(release.clone());
+    }
+    let resolve = ResolveHop { minor: hop.minor, accept_risks: update.terms.accepted_risks.clone() };
+    retry_or_ask(ctx, &format!("{name}-release"), |_| ctx.run(resolve.clone())).await
+}
+
+/// Whether a hop leaves the minor release that the update began at.
+pub(super) fn leaves_minor(update: &Update<'_>, release: &Release) -> bool {
+    Minor::of(&release.version) != Minor::of(&update.from.version)
+}
+
+/// What a hop is to people.
+pub(super) fn title(release: &Release) -> String {
+    format!("update the control plane to {}", release.title())
+}
+
+/// How long a hop takes at most in nine of ten cases.
+pub(super) fn needed(update: &Update<'_>) -> Duration {
+    Duration::from_secs(update.terms.estimates().hop.p90_seconds)
+}
+
+/// Shows a person what the vendor wants confirmed before this hop; gives what the cluster is to be told.
+pub(super) async fn agree_to_acknowledge(
+    ctx: &WorkflowContext,
+    name: &str,
+    release: &Release,
+) -> WorkflowResult<Vec<admin_ack::Gate>> {
     let wanted = ctx.run(ReadGates {}).await?;
-    if wanted.missing.is_empty() {
-        return Ok(());
+    if !wanted.missing.is_empty() {
+        let texts: Vec<String> = wanted.missing.iter().map(|gate| format!("- {}\n  ({})", gate.text, gate.key)).collect();
+        let question = format!(
+            "Confirm what the vendor requires before {}:\n{}\nApproving confirms this to the cluster in your name; it then accepts the update. \
+             Rejecting ends the run.",
+            release.title(),
+            texts.join("\n")
+        );
+        ctx.gate(Gate::new(ack_gate(name), question)).await?;
     }
-    let texts: Vec<String> = wanted.missing.iter().map(|gate| format!("{}: {}", gate.key, gate.text)).collect();
-    let question = format!("Before {} the vendor asks for an acknowledgement:\n{}", release.title(), texts.join("\n"));
-    ctx.gate(Gate::new(ack_gate(name), question)).await?;
-    for gate in wanted.missing {
-        ctx.run(AcknowledgeGate { gate }).await?;
-    }
-    Ok(())
+    Ok(wanted.missing)
 }
 
 /// Products on top of the platform follow each hop before the next one begins.
@@ -102,8 +155,9 @@ async fn pause_for_layered(ctx: &WorkflowContext, update: &Update<'_>, name: &st
     }
     let products = update.terms.layered.join(", ");
     let question = format!(
-        "The control plane is at {}. Update what stands on it to versions that support this release: {products}.\n\
-         Approve when these report that they are done and healthy.",
+        "The control plane is at {}. Now update these products to versions that support it: {products}.\n\
+         Approve once they report that they are updated and healthy: the run then continues. Rejecting ends it, with the pools still \
+         paused.",
         release.title()
     );
     ctx.gate(Gate::new(format!("layered-{name}"), question)).await.map(drop)

@@ -1,25 +1,30 @@
 //! The update that every update workflow is made of: hold the pools still, take the control plane along its hops, let the
-//! pools go one by one, prove it, and give back what was changed for the time of it.
+//! pools go one by one, prove it, and revert what was changed for the time of it.
 
 mod alarm;
+mod before_window;
 mod begin;
 mod hop;
 mod rollout;
 
-use windlass_activities::PoolName;
+use std::future::Future;
+
+use windlass_activities::canary::{FindLeftWaves, Wave};
 use windlass_activities::channel::SetChannel;
 use windlass_activities::deadline::PausedPool;
-use windlass_activities::pool::PoolState;
+use windlass_activities::pool::{ListPools, PoolState};
 use windlass_activities::release::{Hop, Release};
 use windlass_activities::target::SetUpstream;
 use windlass_activities::verify::FinalVerification;
-use windlass_activities::{Channel, canary};
-use windlass_engine::{Either, WorkflowContext, WorkflowResult};
+use windlass_activities::{Channel, PoolName};
+use windlass_engine::{Approval, Either, WorkflowContext, WorkflowResult};
 
-use crate::hold_still::Held;
-use crate::insist::insist;
-use crate::patience::{HEALTH_LIMIT, PATIENT};
+use crate::limits::{HEALTH_LIMIT, WAIT_RETRIES};
+use crate::retry_or_ask::retry_or_ask;
+use crate::temporary_changes::TemporaryChanges;
 use crate::terms::Terms;
+
+use before_window::Agreed;
 
 /// Where an update goes, and on which terms.
 pub(crate) struct Update<'a> {
@@ -29,10 +34,12 @@ pub(crate) struct Update<'a> {
     pub(crate) channel: Option<&'a Channel>,
     /// The release before.
     pub(crate) from: &'a Release,
-    /// The releases to go through.
+    /// The releases to go through; none if only pools are left of an update that was stopped.
     pub(crate) hops: &'a [Hop],
     /// What a person settled.
     pub(crate) terms: &'a Terms,
+    /// The command that continues the update if this run ends early.
+    pub(crate) again: String,
 }
 
 /// What was done.
@@ -45,14 +52,22 @@ pub(crate) struct Done {
     pub(crate) evidence: Vec<String>,
 }
 
-/// Carries an update out. Completed, failed or cancelled: what was changed for the time of it goes back.
+/// Carries an update out. Completed, failed or cancelled: what was changed for the time of it is reverted.
 pub(crate) async fn carry_out(ctx: &WorkflowContext, update: &Update<'_>) -> WorkflowResult<Done> {
-    let mut held = Held::default();
-    let done = whole(ctx, update, &mut held).await;
-    held.end(ctx, done).await
+    let mut changes = TemporaryChanges::continued_by(&update.again, update.terms.windows.is_some());
+    let done =
+        if update.hops.is_empty() { rest(ctx, update, &mut changes).await } else { whole(ctx, update, &mut changes).await };
+    changes.end(ctx, done).await
 }
 
-async fn whole(ctx: &WorkflowContext, update: &Update<'_>, held: &mut Held) -> WorkflowResult<Done> {
+async fn whole(ctx: &WorkflowContext, update: &Update<'_>, changes: &mut TemporaryChanges) -> WorkflowResult<Done> {
+    // Runs from before this rule pause the pools at once and wait for the window afterwards.
+    let agreed = match update.hops.first() {
+        Some(first) if update.terms.windows.is_some() && ctx.patched("window-before-first-change") => {
+            Some(before_window::agree(ctx, update, &hop_name(1), first).await?)
+        }
+        Some(_) | None => None,
+    };
     if let Some(url) = &update.terms.upstream {
         ctx.run(SetUpstream { url: Some(url.clone()), seen: None }).await?;
     }
@@ -60,17 +75,35 @@ async fn whole(ctx: &WorkflowContext, update: &Update<'_>, held: &mut Held) -> W
         ctx.run(SetChannel { channel: channel.clone() }).await?;
     }
     let waves = match &update.terms.canary {
-        Some(spec) => crate::canary::form(ctx, spec, held).await?,
+        Some(spec) => crate::canary::form(ctx, spec, changes).await?,
         None => Vec::new(),
     };
-    let pools = in_order(held.hold_still(ctx).await?, &waves);
+    let pools = in_order(changes.hold_still(ctx, &update.terms.left_paused).await?, &waves);
+    under_watch(ctx, update, &pools, hops_and_pools(ctx, update, (&pools, &waves), changes, agreed)).await
+}
+
+/// What is left of an update that was stopped with the control plane at its target: the pools that are still paused.
+async fn rest(ctx: &WorkflowContext, update: &Update<'_>, changes: &mut TemporaryChanges) -> WorkflowResult<Done> {
+    ctx.status("finding the pools that are still behind");
+    let waves = ctx.run(FindLeftWaves {}).await?;
+    let pools = in_order(changes.take_over(ctx, ctx.run(ListPools {}).await?)?, &waves);
+    under_watch(ctx, update, &pools, rest_of_pools(ctx, update, (&pools, &waves), changes)).await
+}
+
+/// Does the work while the deadlines of paused pools are watched, if they are to be.
+async fn under_watch(
+    ctx: &WorkflowContext,
+    update: &Update<'_>,
+    pools: &[PoolState],
+    work: impl Future<Output = WorkflowResult<Done>>,
+) -> WorkflowResult<Done> {
     if !update.terms.deadlines {
-        return hops_and_pools(ctx, update, &pools, &waves, held).await;
+        return work.await;
     }
     let now = ctx.now();
     let since = |pool: &PoolState| pool.pause.as_ref().map_or(now, |pause| pause.since);
     let paused: Vec<PausedPool> = pools.iter().map(|pool| PausedPool { pool: pool.name.clone(), since: since(pool) }).collect();
-    let mut work = Box::pin(hops_and_pools(ctx, update, &pools, &waves, held));
+    let mut work = Box::pin(work);
     match ctx.race(&mut work, alarm::watch(ctx, &paused)).await {
         Either::First(done) => done,
         // The watching ends by itself only when the run is cancelled, which the work must hear for itself.
@@ -81,33 +114,81 @@ async fn whole(ctx: &WorkflowContext, update: &Update<'_>, held: &mut Held) -> W
 async fn hops_and_pools(
     ctx: &WorkflowContext,
     update: &Update<'_>,
-    pools: &[PoolState],
-    waves: &[canary::Wave],
-    held: &mut Held,
+    (pools, waves): (&[PoolState], &[Wave]),
+    changes: &mut TemporaryChanges,
+    mut agreed: Option<Agreed>,
 ) -> WorkflowResult<Done> {
     let mut through: Vec<Release> = Vec::new();
     for (number, target) in (1..).zip(update.hops) {
-        through.push(hop::hop(ctx, update, &format!("hop-{number}"), target).await?);
+        through.push(hop::hop(ctx, update, &hop_name(number), target, agreed.take()).await?);
     }
     for pool in pools {
-        rollout::release(ctx, update.terms, pool, held).await?;
-        if let (Some(spec), Some(wave)) = (&update.terms.canary, waves.iter().find(|wave| wave.pool == pool.name)) {
-            crate::canary::prove(ctx, wave, spec).await?;
-        }
+        rollout::release(ctx, update.terms, pool, changes).await?;
+        prove_wave(ctx, update, waves, &pool.name).await?;
     }
-    if let Some(spec) = &update.terms.canary {
-        crate::canary::dissolve(ctx, spec, waves, held).await?;
+    crate::canary::dissolve(ctx, waves, changes).await?;
+    let evidence = prove(ctx, through.last().unwrap_or(update.from), changes).await?;
+    Ok(Done { through, pools: without_waves(pools, waves), evidence })
+}
+
+async fn rest_of_pools(
+    ctx: &WorkflowContext,
+    update: &Update<'_>,
+    (pools, waves): (&[PoolState], &[Wave]),
+    changes: &mut TemporaryChanges,
+) -> WorkflowResult<Done> {
+    // A wave that had failed is watched once more before the others follow it.
+    for wave in waves.iter().filter(|wave| pools.iter().all(|pool| pool.name != wave.pool)) {
+        prove_wave(ctx, update, waves, &wave.pool).await?;
     }
-    held.resume_health_checks(ctx).await?;
-    let last = FinalVerification { release: through.last().unwrap_or(update.from).clone() };
-    let verify = |_| ctx.run(last.clone()).timeout(HEALTH_LIMIT).retry(PATIENT);
-    let verified = insist(ctx, "final-verification", verify).await?;
-    let let_go = pools.iter().filter(|pool| waves.iter().all(|wave| wave.pool != pool.name));
-    Ok(Done { through, pools: let_go.map(|pool| pool.name.clone()).collect(), evidence: verified.evidence })
+    // Nothing is changed before the first pool may go: its gate, its window and the cluster's health come first.
+    let mut approval: Option<Approval> = None;
+    if let Some(first) = pools.first() {
+        approval = Some(rollout::ready_to_release(ctx, update.terms, first).await?);
+        changes.hold_health_checks_of_rollout(ctx).await?;
+    }
+    crate::canary::take_over(ctx, waves, changes).await?;
+    for pool in pools {
+        let approval = match approval.take() {
+            Some(approval) => approval,
+            None => rollout::ready_to_release(ctx, update.terms, pool).await?,
+        };
+        rollout::let_go(ctx, pool, &pool.rolled_out, &approval, changes).await?;
+        prove_wave(ctx, update, waves, &pool.name).await?;
+    }
+    crate::canary::dissolve(ctx, waves, changes).await?;
+    let evidence = prove(ctx, update.from, changes).await?;
+    Ok(Done { through: Vec::new(), pools: without_waves(pools, waves), evidence })
+}
+
+/// Watches the canary wave that a pool was made for, if it was.
+async fn prove_wave(ctx: &WorkflowContext, update: &Update<'_>, waves: &[Wave], pool: &PoolName) -> WorkflowResult<()> {
+    match (&update.terms.canary, waves.iter().find(|wave| wave.pool == *pool)) {
+        (Some(spec), Some(wave)) => crate::canary::prove(ctx, wave, spec).await,
+        (Some(_) | None, _) => Ok(()),
+    }
+}
+
+/// The pools that were there before, and are after.
+fn without_waves(pools: &[PoolState], waves: &[Wave]) -> Vec<PoolName> {
+    pools.iter().map(|pool| pool.name.clone()).filter(|name| waves.iter().all(|wave| wave.pool != *name)).collect()
+}
+
+/// Lets the health checks go on, and proves that all of the cluster is at the release.
+async fn prove(ctx: &WorkflowContext, release: &Release, changes: &mut TemporaryChanges) -> WorkflowResult<Vec<String>> {
+    changes.resume_health_checks(ctx).await?;
+    let last = FinalVerification { release: release.clone() };
+    let verify = |_| ctx.run(last.clone()).timeout(HEALTH_LIMIT).retry(WAIT_RETRIES);
+    Ok(retry_or_ask(ctx, "final-verification", verify).await?.evidence)
+}
+
+/// How a hop is called in gates.
+fn hop_name(number: usize) -> String {
+    format!("hop-{number}")
 }
 
 /// The canary waves in their order, then the other pools in theirs.
-fn in_order(mut pools: Vec<PoolState>, waves: &[canary::Wave]) -> Vec<PoolState> {
+fn in_order(mut pools: Vec<PoolState>, waves: &[Wave]) -> Vec<PoolState> {
     let place = |pool: &PoolState| waves.iter().position(|wave| wave.pool == pool.name).unwrap_or(usize::MAX);
     pools.sort_by_key(place);
     pools

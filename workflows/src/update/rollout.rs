@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use windlass_activities::PoolName;
+use windlass_activities::drain::CheckDrains;
 use windlass_activities::pool::{AwaitPool, PoolState, ReleasePool};
+use windlass_activities::{PoolName, RenderedConfig};
 use windlass_engine::{Approval, Gate, WorkflowContext, WorkflowResult};
 
-use crate::hold_still::Held;
-use crate::insist::insist;
-use crate::patience::PATIENT;
+use crate::duration::in_words;
+use crate::limits::WAIT_RETRIES;
+use crate::retry_or_ask::retry_or_ask;
+use crate::temporary_changes::TemporaryChanges;
 use crate::terms::Terms;
 use crate::update::begin::{Disruptive, ready};
 
@@ -19,7 +21,18 @@ const NODE_LIMIT: Duration = Duration::from_secs(45 * 60);
 const POOL_MARGIN: Duration = Duration::from_secs(3600);
 
 /// Lets one pool go and waits until all of its nodes are back.
-pub(super) async fn release(ctx: &WorkflowContext, terms: &Terms, pool: &PoolState, held: &mut Held) -> WorkflowResult<()> {
+pub(super) async fn release(
+    ctx: &WorkflowContext,
+    terms: &Terms,
+    pool: &PoolState,
+    changes: &mut TemporaryChanges,
+) -> WorkflowResult<()> {
+    let approval = ready_to_release(ctx, terms, pool).await?;
+    let_go(ctx, pool, &pool.target, &approval, changes).await
+}
+
+/// Asks a person, waits for a window that the pool fits, and for the cluster's health.
+pub(super) async fn ready_to_release(ctx: &WorkflowContext, terms: &Terms, pool: &PoolState) -> WorkflowResult<Approval> {
     ctx.status(format!("pool {}", pool.name));
     let spread = terms.estimates().pool(pool.nodes, &pool.max_unavailable);
     let step = Disruptive {
@@ -28,28 +41,58 @@ pub(super) async fn release(ctx: &WorkflowContext, terms: &Terms, pool: &PoolSta
         needs: Duration::from_secs(spread.p90_seconds),
         before_hop: false,
     };
+    let about = Duration::from_secs(spread.p50_seconds);
     // With windows a person decides first, in daylight; the window and the cluster's health come last, right before the act.
-    let approval = if terms.windows.is_some() {
-        let approval = ask(ctx, pool).await?;
+    if terms.windows.is_some() {
+        let approval = ask(ctx, pool, about, " in the next maintenance window that is long enough").await?;
         ready(ctx, terms, &step).await?;
-        approval
+        Ok(approval)
     } else {
         ready(ctx, terms, &step).await?;
-        ask(ctx, pool).await?
-    };
-    let was = pool.target.clone();
-    ctx.run(ReleasePool { pool: pool.name.clone(), was: was.clone() }).approved(&approval).await?;
-    held.let_go(ctx, &pool.name);
-    let wait = AwaitPool { pool: pool.name.clone(), was: Some(was) };
+        ask(ctx, pool, about, "").await
+    }
+}
+
+/// Unpauses a pool, and waits until its nodes have another configuration than the one that they had.
+pub(super) async fn let_go(
+    ctx: &WorkflowContext,
+    pool: &PoolState,
+    was: &RenderedConfig,
+    approval: &Approval,
+    changes: &mut TemporaryChanges,
+) -> WorkflowResult<()> {
+    ctx.run(ReleasePool { pool: pool.name.clone(), was: was.clone() }).approved(approval).await?;
+    changes.let_go(ctx, &pool.name);
+    let wait = AwaitPool { pool: pool.name.clone(), was: Some(was.clone()) };
     let limit = NODE_LIMIT * pool.nodes.max(1) + POOL_MARGIN;
-    insist(ctx, &format!("rollout-{}", pool.name), |_| ctx.run(wait.clone()).timeout(limit).retry(PATIENT)).await.map(drop)
+    retry_or_ask(ctx, &format!("rollout-{}", pool.name), |_| ctx.run(wait.clone()).timeout(limit).retry(WAIT_RETRIES))
+        .await
+        .map(drop)
 }
 
 /// A paused pool is forgotten easily and gets no updates; letting it go reboots every node. So a person is asked each time.
-async fn ask(ctx: &WorkflowContext, pool: &PoolState) -> WorkflowResult<Approval> {
-    let question =
-        format!("Unpause pool {}? Its {} nodes drain and reboot, {} at a time.", pool.name, pool.nodes, pool.max_unavailable);
-    ctx.gate(Gate::new(release_gate(&pool.name), question)).await
+async fn ask(ctx: &WorkflowContext, pool: &PoolState, about: Duration, when: &str) -> WorkflowResult<Approval> {
+    let PoolState { name, nodes, max_unavailable, .. } = pool;
+    let its_nodes = if *nodes == 1 {
+        "Its node drains and reboots".to_owned()
+    } else {
+        format!("Its {nodes} nodes drain and reboot, {max_unavailable} at a time")
+    };
+    let blocked = if ctx.patched("drains-before-release") {
+        ctx.run(CheckDrains { pool: name.clone() }).await?.blocked
+    } else {
+        Vec::new()
+    };
+    let hang = if blocked.is_empty() {
+        String::new()
+    } else {
+        format!("These drains hang until someone fixes the cause:\n- {}\n", blocked.join("\n- "))
+    };
+    let question = format!(
+        "Unpause pool {name}?\n{its_nodes}; this takes about {}.\n{hang}Approve to start{when}. Rejecting ends the run; the pool stays paused.",
+        in_words(about)
+    );
+    ctx.gate(Gate::new(release_gate(name), question)).await
 }
 
 /// The gate before a pool is let go.

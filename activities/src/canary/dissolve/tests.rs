@@ -67,8 +67,8 @@ fn nodes_go_back_only_where_that_reboots_and_breaks_none() {
     check_state(
         |snapshot| pool(snapshot, "worker", |pool| pool.spec.configuration.name = "rendered-worker-r1".to_owned()),
         "owed: pool workerpool-canary renders rendered-workerpool-canary-r0 and pool worker renders rendered-worker-r1: the contents \
-         differ, so every node that moves would reboot; look for machine configs, kubelet or runtime configs that select only one \
-         of the two",
+         differ, so every node that moves would reboot; look for a MachineConfig, KubeletConfig or \
+         ContainerRuntimeConfig that selects only one of the two pools",
     );
     check_state(
         |snapshot| configure(snapshot, "rendered-worker-r0", "rendered-workerpool-canary-r0", "Working"),
@@ -80,11 +80,11 @@ fn nodes_go_back_only_where_that_reboots_and_breaks_none() {
 fn nodes_stay_where_no_pool_would_take_them() {
     check_state(
         |snapshot| change(snapshot, "worker-0", |node| node.spec.unschedulable = true),
-        "owed: node worker-0 is cordoned, and no pool takes a cordoned node",
+        "owed: node worker-0 is cordoned, and a cordoned node can't change pools",
     );
     check_state(
         |snapshot| change(snapshot, "worker-1", |node| node.spec.unschedulable = true),
-        "owed: pool worker takes no node while 1 of it are cordoned or not ready, of 1 at once: worker-1",
+        "owed: pool worker can't take nodes back: 1 cordoned or not ready (worker-1), maxUnavailable allows 1",
     );
     check_state(
         |snapshot| {
@@ -95,11 +95,11 @@ fn nodes_stay_where_no_pool_would_take_them() {
     );
     check_state(
         |snapshot| relabel(snapshot, "worker-1", true),
-        "owed: node worker-1 is in pool workerpool-canary and not of the wave",
+        "owed: node worker-1 is in pool workerpool-canary but not part of the wave",
     );
     check_state(
         |snapshot| pool(snapshot, "workerpool-canary", |pool| pool.metadata.annotations = None),
-        "owed: pool workerpool-canary is no longer this run's own",
+        "owed: pool workerpool-canary no longer belongs to this run: its annotation windlass.dev/owner was changed or removed",
     );
 }
 
@@ -114,21 +114,18 @@ fn nodes_are_back_when_they_took_the_sources_configuration() {
         assert_eq!(dissolved(&snapshot, &wave()).to_string(), expect);
     };
     let canary = "rendered-workerpool-canary-r0";
-    check(&|_| {}, "wave canary: 1 nodes are back in pool worker");
-    check(&|snapshot| configure(snapshot, canary, canary, "Done"), "node worker-0 has not taken rendered-worker-r0 yet");
+    check(&|_| {}, "wave canary: 1 node back in pool worker");
+    check(&|snapshot| configure(snapshot, canary, canary, "Done"), "node worker-0 has not applied rendered-worker-r0 yet");
     check(
         &|snapshot| configure(snapshot, canary, "rendered-worker-r0", "Working"),
         "node worker-0 is moving to rendered-worker-r0 (working)",
     );
     check(
         &|snapshot| change_pool(snapshot, "workerpool-canary", |pool| pool.status.machine_count = 1),
-        "pool workerpool-canary still counts 1 nodes",
+        "pool workerpool-canary still has 1 node",
     );
     check(&|snapshot| relabel(snapshot, "worker-0", true), "node worker-0 is not in pool worker yet");
-    check(
-        &|snapshot| drop(Arc::make_mut(&mut snapshot.nodes).remove("worker-0")),
-        "wave canary: 1 nodes are back in pool worker",
-    );
+    check(&|snapshot| drop(Arc::make_mut(&mut snapshot.nodes).remove("worker-0")), "wave canary: 1 node back in pool worker");
 }
 
 #[test]
@@ -149,6 +146,6 @@ fn a_pool_is_deleted_only_when_no_node_holds_on_to_it() {
     check(&|snapshot| relabel(snapshot, "worker-0", true), used);
     check(
         &|snapshot| change_pool(snapshot, "workerpool-canary", |pool| pool.status.machine_count = 2),
-        Some("pool workerpool-canary still counts 2 nodes; wait until it is empty, then retry"),
+        Some("pool workerpool-canary still has 2 nodes; wait until it is empty, then retry"),
     );
 }

@@ -65,13 +65,13 @@ fn a_pool_that_renders_something_else_is_found_before_a_node_moves() {
     );
     check(
         &|snapshot| drop(Arc::make_mut(&mut snapshot.pools).remove("workerpool-canary")),
-        "not yet: pool workerpool-canary does not show yet",
+        "not yet: pool workerpool-canary does not exist yet",
     );
     check(
         &|snapshot| set(snapshot, "rendered-workerpool-canary-r9"),
         "renders-differently: pool workerpool-canary renders rendered-workerpool-canary-r9 and pool worker renders rendered-worker-r0: \
-         the contents differ, so every node that moves would reboot; look for machine configs, kubelet or runtime configs that \
-         select only one of the two",
+         the contents differ, so every node that moves would reboot; look for a MachineConfig, KubeletConfig or \
+         ContainerRuntimeConfig that selects only one of the two pools",
     );
 }
 
@@ -82,7 +82,7 @@ fn a_wave_is_formed_when_its_nodes_took_its_configuration_without_a_reboot() {
         edit(&mut snapshot);
         assert_eq!(shown(&formed(&snapshot, &wave())), expect);
     };
-    check(&|_| {}, "met: wave canary: 1 nodes are in pool workerpool-canary, each still in the boot it was in");
+    check(&|_| {}, "met: wave canary: 1 node in pool workerpool-canary, without a reboot");
     let (from, to) = ("rendered-worker-r0", "rendered-workerpool-canary-r0");
     check(&|snapshot| configure(snapshot, from, to, "Working"), &{
         let moving = "node worker-0 is moving to rendered-workerpool-canary-r0 (working)";
@@ -95,15 +95,17 @@ fn a_wave_is_formed_when_its_nodes_took_its_configuration_without_a_reboot() {
     check(
         &|snapshot| change_pool(snapshot, "workerpool-canary", |pool| pool.status.machine_count = 0),
         "not yet: pool workerpool-canary is moving to rendered-workerpool-canary-r0: 1 of 0 nodes updated, 1 ready \
-         (since 2026-03-01 10:00:00Z); pool workerpool-canary counts 0 nodes of 1",
+         (since 2026-03-01 10:00:00Z); pool workerpool-canary has 0 of 1 nodes",
     );
     check(
         &|snapshot| change(snapshot, "worker-0", |node| node.status.node_info.boot_id = "b1".to_owned()),
-        "rebooted: node worker-0 rebooted (boot b0 is now b1) while it moves to pool workerpool-canary, which must not cost a reboot",
+        "rebooted: node worker-0 rebooted (boot ID b0 is now b1) while moving to pool workerpool-canary, which must not \
+         reboot it; find out why, then start again",
     );
     check(
         &|snapshot| configure(snapshot, from, to, "Rebooting"),
-        "rebooted: node worker-0 is rebooting while it moves to pool workerpool-canary, which must not cost a reboot",
+        "rebooted: node worker-0 is rebooting while moving to pool workerpool-canary, which must not \
+         reboot it; find out why, then start again",
     );
     check(
         &|snapshot| drop(Arc::make_mut(&mut snapshot.nodes).remove("worker-0")),
@@ -115,7 +117,7 @@ fn a_wave_is_formed_when_its_nodes_took_its_configuration_without_a_reboot() {
                 node.metadata.labels.get_or_insert_default().insert(LABEL.to_owned(), String::new());
             });
         },
-        "not yet: node worker-1 waits for its turn, at rendered-worker-r0; pool workerpool-canary has node worker-1 in it, which is \
-         not of the wave; remove its label node-role.kubernetes.io/workerpool-canary",
+        "not yet: node worker-1 waits for its turn, at rendered-worker-r0; pool workerpool-canary contains node worker-1, which \
+         is not part of the wave; remove its label node-role.kubernetes.io/workerpool-canary",
     );
 }

@@ -71,12 +71,15 @@ fn nodes_that_should_not_move_are_passed_over_or_refused() {
     };
     check("canary=20%", Ok("canary: 1 5"));
     check("canary=worker-0", Err("wave canary: node worker-0 is cordoned"));
-    check("canary=worker-9", Err("wave canary: node worker-9 does not exist"));
+    check("canary=WORKER-1+worker-3.example.com", Ok("canary: 1 3"));
+    check("canary=worker-1+Worker-1", Ok("canary: 1"));
+    check("canary=worker-9", Err("wave canary: node worker-9 does not exist; there are 9 nodes, master-0 to worker-5"));
+    check("canary=wroker-1", Err("wave canary: node wroker-1 does not exist; did you mean worker-1?"));
     check("canary=master-0", Err("wave canary: node master-0 is part of the control plane"));
     check("canary=topology.kubernetes.io/zone=a", Ok("canary: 3"));
     check("canary=gpu=yes", Err("wave canary: gpu=yes selects no usable node of pool worker"));
     check("a=worker-1,b=topology.kubernetes.io/zone=b", Err("node worker-1 is in both wave a and wave b"));
-    check("canary=100%", Err("wave canary: 100% of pool worker are 6 nodes, and 5 are left that can be used (worker-0 cannot)"));
+    check("canary=100%", Err("wave canary: 100% of pool worker is 6 nodes, and 5 are usable (worker-0 is not)"));
 }
 
 #[test]
@@ -91,7 +94,7 @@ fn a_pool_that_is_not_at_rest_gives_no_nodes() {
     };
     check(
         &|snapshot| worker(snapshot, &|pool| pool.spec.paused = true),
-        "pool worker is paused, so that its nodes can't change pools; update without canary waves",
+        "pool worker is paused, so its nodes can't change pools; update without canary waves",
     );
     check(
         &|snapshot| worker(snapshot, &|pool| pool.spec.configuration.name = "rendered-worker-r1".to_owned()),

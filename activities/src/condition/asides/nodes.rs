@@ -1,13 +1,14 @@
 //! Nodes that do not come back, boot too often, leave, or are cordoned and uncordoned by others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use windlass_engine::Timestamp;
 
 use crate::condition::nodes::{configuring, not_ready, subject};
 use crate::condition::{Concern, Reason};
-use crate::snapshot::Snapshot;
+use crate::snapshot::{Objects, Snapshot};
 use crate::views::{Conditions as _, Node, Status, View as _};
 
 /// How many boots as long as those seen a node may take.
@@ -26,6 +27,10 @@ const REMEMBERED: Duration = Duration::from_secs(30 * 60);
 #[derive(Debug, Default)]
 pub(super) struct Nodes {
     known: BTreeMap<String, Memory>,
+    /// The nodes of the last picture.
+    seen: Objects<Node>,
+    /// Those that were rebooted more than once.
+    often: BTreeSet<String>,
     /// The longest boot that was seen from beginning to end.
     slowest_boot: Option<Duration>,
 }
@@ -46,23 +51,41 @@ impl Nodes {
         if snapshot.nodes.is_empty() {
             return Vec::new();
         }
-        for node in snapshot.nodes.values() {
-            let boot = self.known.entry(node.name().to_owned()).or_default().note(node, snapshot.now);
-            self.slowest_boot = self.slowest_boot.max(boot);
-        }
-        for (name, memory) in &mut self.known {
-            let since = memory.gone_since.unwrap_or(snapshot.now);
-            memory.gone_since = (!snapshot.nodes.contains_key(name)).then_some(since);
-        }
+        self.compare(snapshot);
         self.known.retain(|_, memory| memory.gone_since.is_none_or(|since| snapshot.now.since(since) < REMEMBERED));
         let limit = self.limit();
-        let mut found: Vec<Reason> = snapshot.nodes.values().flat_map(|node| self.told(node, snapshot.now, limit)).collect();
+        let restless = snapshot.nodes.values().filter(|node| !node.is_at_rest() || self.often.contains(node.name()));
+        let mut found: Vec<Reason> = restless.flat_map(|node| self.told(node, snapshot.now, limit)).collect();
         let gone = self.known.iter().filter(|(_, memory)| memory.gone_since.is_some());
         found.extend(gone.map(|(name, memory)| {
             let what = "has left the cluster: its Node object is gone; find out who deleted its machine";
             Reason::waiting(format!("node {name}"), what).since(memory.gone_since).graded(Concern::Broken)
         }));
         found
+    }
+
+    /// Takes in the nodes that are not as they were in the last picture, and those that left since.
+    fn compare(&mut self, snapshot: &Snapshot) {
+        let seen = std::mem::replace(&mut self.seen, snapshot.nodes.clone());
+        let mut before = seen.iter().peekable();
+        let mut left = Vec::new();
+        for (name, node) in snapshot.nodes.iter() {
+            while let Some((gone, _)) = before.next_if(|(earlier, _)| *earlier < name) {
+                left.push(gone);
+            }
+            if before.next_if(|(earlier, _)| *earlier == name).is_some_and(|(_, same)| Arc::ptr_eq(same, node)) {
+                continue;
+            }
+            let memory = self.known.entry(name.clone()).or_default();
+            memory.gone_since = None;
+            self.slowest_boot = self.slowest_boot.max(memory.note(node, snapshot.now));
+            if memory.boots > 1 {
+                self.often.insert(name.clone());
+            }
+        }
+        for gone in left.into_iter().chain(before.map(|(gone, _)| gone)) {
+            self.known.entry(gone.clone()).or_default().gone_since.get_or_insert(snapshot.now);
+        }
     }
 
     fn limit(&self) -> Duration {
@@ -74,7 +97,7 @@ impl Nodes {
         let lost = memory.away_since.filter(|since| now.since(*since) >= limit && not_ready(node).is_some());
         let lost = lost.map(|since| Reason::waiting(subject(node), self.lost()).since(Some(since)).graded(Concern::Broken));
         let leaving = node.metadata.deletion_timestamp.is_some().then(|| {
-            let what = "is being deleted; find out who deletes its machine, and pause what does";
+            let what = "is being deleted; find out what is deleting its machine, and pause that";
             Reason::waiting(subject(node), what).graded(Concern::Broken)
         });
         let broken = configuring(node).filter(|reason| reason.concern == Concern::Broken);
@@ -86,7 +109,7 @@ impl Nodes {
             Some(boot) => format!("others were back within {} min", boot.as_secs().div_ceil(60)),
             None => format!("{} min is long for a boot", UNKNOWN.as_secs() / 60),
         };
-        format!("does not come back ({measure}); look at its console, then restart or replace it by hand")
+        format!("has not come back ({measure}); check its console, then restart or replace it by hand")
     }
 }
 
@@ -118,7 +141,7 @@ impl Memory {
 
 fn odd_boots(node: &Node, memory: &Memory) -> Option<Reason> {
     (memory.boots > 1).then(|| {
-        let what = format!("was rebooted {} times, once is expected", memory.boots);
+        let what = format!("was rebooted {} times instead of once", memory.boots);
         Reason::waiting(subject(node), what).graded(Concern::Odd)
     })
 }
@@ -131,7 +154,7 @@ fn cordoned(node: &Node) -> Option<Reason> {
 }
 
 fn uncordoned(node: &Node, memory: &Memory) -> Option<Reason> {
-    let what = "was uncordoned by somebody while it drains; pods may come back, the operator cordons it again";
+    let what = "was uncordoned during its drain; pods may come back until the operator cordons it again";
     memory.uncordoned.then(|| Reason::waiting(subject(node), what).graded(Concern::Odd))
 }
 
@@ -173,8 +196,8 @@ mod tests {
     #[test]
     fn a_node_is_lost_by_the_measure_of_the_boots_that_were_seen() {
         let away = on("worker-0", ready(0, Status::Unknown));
-        let lost = "!! node worker-0 does not come back (20 min is long for a boot); look at its console, then restart or replace it by hand \
-                    (since 2026-03-01 12:00:00Z)";
+        let lost = "!! node worker-0 has not come back (20 min is long for a boot); check its console, then restart or \
+                    replace it by hand (since 2026-03-01 12:00:00Z)";
         assert_eq!(told(&[(0, &away), (19, &|_| {})]), [""; 0]);
         assert_eq!(told(&[(0, &away), (20, &|_| {})]), [lost]);
         // Another node boots in five minutes: three times that is enough to wait.
@@ -184,8 +207,8 @@ mod tests {
             node.status.node_info.boot_id = "b1".to_owned();
         });
         let away = on("worker-0", ready(10, Status::Unknown));
-        let measured = "!! node worker-0 does not come back (others were back within 5 min); look at its console, then restart or replace it \
-                        by hand (since 2026-03-01 12:10:00Z)";
+        let measured = "!! node worker-0 has not come back (others were back within 5 min); check its console, then restart or \
+                        replace it by hand (since 2026-03-01 12:10:00Z)";
         assert_eq!(told(&[(0, &begins), (5, &back), (10, &away), (24, &|_| {})]), [""; 0]);
         assert_eq!(told(&[(0, &begins), (5, &back), (10, &away), (25, &|_| {})]), [measured]);
         let returns = on("worker-0", ready(26, Status::True));
@@ -199,7 +222,7 @@ mod tests {
         assert_eq!(told(&[(0, &|_| {}), (1, &first)]), [""; 0]);
         assert_eq!(
             told(&[(0, &|_| {}), (1, &first), (2, &second)]),
-            ["note: node master-0 was rebooted 2 times, once is expected"]
+            ["note: node master-0 was rebooted 2 times instead of once"]
         );
     }
 
@@ -229,8 +252,7 @@ mod tests {
             })
         };
         let (cordoned, free) = (draining(true), draining(false));
-        let note =
-            "note: node worker-0 was uncordoned by somebody while it drains; pods may come back, the operator cordons it again";
+        let note = "note: node worker-0 was uncordoned during its drain; pods may come back until the operator cordons it again";
         assert_eq!(told(&[(0, &free)]), [""; 0]);
         assert_eq!(told(&[(0, &free), (1, &cordoned), (2, &free)]), [note]);
         assert_eq!(told(&[(0, &cordoned), (1, &free), (2, &cordoned)]), [note]);
@@ -251,7 +273,7 @@ mod tests {
             annotate(node, "state", "Degraded");
             annotate(node, "reason", "unexpected on-disk state");
         });
-        assert_eq!(told(&[(0, &failing)]), ["!! node worker-0 cannot take its configuration: unexpected on-disk state"]);
+        assert_eq!(told(&[(0, &failing)]), ["!! node worker-0 cannot apply its configuration: unexpected on-disk state"]);
         let deleted = on("worker-0", |node| {
             node.metadata.deletion_timestamp = Some(serde_json::from_value(serde_json::json!("2026-03-01T12:00:00Z")).unwrap());
         });

@@ -54,7 +54,7 @@ fn moved(pool: &str, targets: &[Target]) -> Option<Reason> {
         .collect();
     let changed = if changed.is_empty() { "a MachineConfig was changed".to_owned() } else { changed.join(", ") };
     let what = format!(
-        "has moved its target again, from {} to {}: {changed}; nodes that are done reboot once more",
+        "has changed its target again, from {} to {}: {changed}; nodes that are already updated reboot once more",
         before.name, last.name
     );
     Some(Reason::waiting(format!("pool {pool}"), what).graded(Concern::Odd))
@@ -88,14 +88,14 @@ mod tests {
         let (old, new): (&[&str], &[&str]) = (&["00-master"], &["00-master", "99-chrony"]);
         check(&[("r0", old)], &[]);
         check(&[("r0", old), ("r1", new)], &[]);
-        let again = "note: pool master has moved its target again, from r1 to r2";
+        let again = "note: pool master has changed its target again, from r1 to r2";
         check(
             &[("r0", old), ("r1", old), ("r2", new)],
-            &[&format!("{again}: MachineConfig 99-chrony was added; nodes that are done reboot once more")],
+            &[&format!("{again}: MachineConfig 99-chrony was added; nodes that are already updated reboot once more")],
         );
         check(
             &[("r0", old), ("r1", old), ("r2", old)],
-            &[&format!("{again}: a MachineConfig was changed; nodes that are done reboot once more")],
+            &[&format!("{again}: a MachineConfig was changed; nodes that are already updated reboot once more")],
         );
     }
 

@@ -31,7 +31,7 @@ impl Progress {
         };
         self.last = Some((now, since));
         let still = snapshot.now.since(since) >= STANDSTILL;
-        let what = format!("has not moved for {} min: {}", STANDSTILL.as_secs() / 60, told.explanation());
+        let what = format!("has made no progress for {} min: {}", STANDSTILL.as_secs() / 60, told.explanation());
         still.then(|| Reason::waiting("the update", what).since(Some(since)).graded(Concern::Broken))
     }
 }
@@ -76,7 +76,7 @@ mod tests {
             snapshot.now = at(41);
             assert_eq!(progress.look(&snapshot).iter().map(ToString::to_string).collect::<Vec<_>>(), expect);
         };
-        let still = "!! the update has not moved for 40 min: Working towards 4.17.9: 300 of 900 done, waiting on etcd \
+        let still = "!! the update has made no progress for 40 min: Working towards 4.17.9: 300 of 900 done, waiting on etcd \
                      (since 2026-03-01 12:00:00Z)";
         check(&|_| {}, &[still]);
         check(&|snapshot| *snapshot = Snapshot { now: at(30), ..moving("Working towards 4.17.9: 301 of 900 done") }, &[]);

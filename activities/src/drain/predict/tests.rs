@@ -58,15 +58,15 @@ fn budgets_hold_pods() {
     let cart = || vec![pod("cart-1", &json!({}))];
     check(&facts(cart(), vec![]), &[]);
     check(&facts(cart(), vec![budget("cart", 1, 3, 2, 3)]), &[]);
-    check(&facts(cart(), vec![budget("cart", 0, 1, 1, 1)]), &["!! shop/cart-1 [cart] its budget never allows an eviction"]);
-    check(&facts(cart(), vec![budget("cart", 0, 2, 2, 3)]), &["shop/cart-1 [cart] its budget allows no eviction now"]);
+    check(&facts(cart(), vec![budget("cart", 0, 1, 1, 1)]), &["!! shop/cart-1 [cart] its PDB never allows an eviction"]);
+    check(&facts(cart(), vec![budget("cart", 0, 2, 2, 3)]), &["shop/cart-1 [cart] its PDB allows no eviction now"]);
     check(
         &facts(cart(), vec![budget("a", 1, 2, 1, 2), budget("b", 1, 2, 1, 2)]),
-        &["!! shop/cart-1 [a, b] is under several budgets: no eviction passes"],
+        &["!! shop/cart-1 [a, b] is covered by several PDBs: every eviction fails"],
     );
     let mut structural = budget("cart", 0, 1, 3, 3);
     structural.spec = serde_json::from_value(json!({"minAvailable": "100%", "selector": {}})).unwrap();
-    check(&facts(cart(), vec![structural]), &["!! shop/cart-1 [cart] its budget never allows an eviction"]);
+    check(&facts(cart(), vec![structural]), &["!! shop/cart-1 [cart] its PDB never allows an eviction"]);
 }
 
 /// upstream: guard-pods-are-made-again
@@ -77,7 +77,7 @@ fn guards_of_the_control_plane_are_not_lost() {
         pod("etcd-guard-worker-0", &bare)
     };
     check(&facts(vec![guard("openshift-etcd")], vec![]), &[]);
-    check(&facts(vec![guard("shop")], vec![]), &["shop/etcd-guard-worker-0 nothing makes it anew: it is lost"]);
+    check(&facts(vec![guard("shop")], vec![]), &["shop/etcd-guard-worker-0 has no controller to recreate it: it is lost"]);
 }
 
 #[test]
@@ -95,12 +95,12 @@ fn what_a_drain_ignores_is_ignored() {
 fn what_is_lost_or_down_is_named() {
     check(
         &facts(vec![pod("job", &json!({"metadata": {"ownerReferences": null}}))], vec![]),
-        &["shop/job nothing makes it anew: it is lost"],
+        &["shop/job has no controller to recreate it: it is lost"],
     );
     let here = json!({"spec": {"nodeSelector": {"kubernetes.io/hostname": "worker-0"}}});
     check(
         &facts(vec![pod("cart-1", &here)], vec![]),
-        &["shop/cart-1 only this node is what it asks for: it is down until the node is back"],
+        &["shop/cart-1 can run only on this node: it is down until the node is back"],
     );
     let claims =
         json!({"spec": {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}, {"name": "tmp"}]}});
@@ -113,7 +113,7 @@ fn what_is_lost_or_down_is_named() {
     check(&tied, &["shop/cart-1 its volume is on this node: it is down until the node is back"]);
     let ending = |ends: &str| vec![pod("cart-1", &json!({"metadata": {"deletionTimestamp": ends}}))];
     check(&facts(ending("2026-03-01T11:58:00Z"), vec![]), &[]);
-    check(&facts(ending("2026-03-01T11:50:00Z"), vec![]), &["!! shop/cart-1 is being deleted and does not end"]);
+    check(&facts(ending("2026-03-01T11:50:00Z"), vec![]), &["!! shop/cart-1 is stuck terminating"]);
 }
 
 #[test]
@@ -129,14 +129,14 @@ fn room_is_reckoned_on_the_other_nodes() {
     assert_eq!(check_count(&cordoned), 4);
     let mut tainted = facts(vec![cart("cart-1", json!({}))], vec![]);
     tainted.nodes[0].spec.taints = serde_json::from_value(json!([{"key": "gpu", "effect": "NoSchedule"}])).unwrap();
-    check(&tainted, &["shop/cart-1 only this node is what it asks for: it is down until the node is back"]);
+    check(&tainted, &["shop/cart-1 can run only on this node: it is down until the node is back"]);
     // With a budget that lets one go, the last of two without a place is never let go.
     let here = |name: &str| cart(name, json!({"spec": {"nodeSelector": {"kubernetes.io/hostname": "worker-0"}}}));
     check(
         &facts(vec![here("cart-1"), here("cart-2")], vec![budget("cart", 1, 2, 1, 2)]),
         &[
-            "!! shop/cart-1 [cart] its budget waits for replacements that have no other node to run on",
-            "!! shop/cart-2 [cart] its budget waits for replacements that have no other node to run on",
+            "!! shop/cart-1 [cart] its PDB waits for replacement pods, and no other node can run them",
+            "!! shop/cart-2 [cart] its PDB waits for replacement pods, and no other node can run them",
         ],
     );
 }
@@ -157,7 +157,7 @@ fn a_virtual_machine_holds_its_node_only_if_it_must_be_moved_and_cannot() {
         facts
     };
     check(&with("LiveMigrate", "True"), &[]);
-    check(&with("LiveMigrate", "False"), &["!! shop/launcher is a virtual machine that can't be moved"]);
+    check(&with("LiveMigrate", "False"), &["!! shop/launcher is a virtual machine that can't be live-migrated"]);
     check(&with("None", "False"), &[]);
 }
 

@@ -119,7 +119,7 @@ fn row_000_router_id_of_the_first_line() {
     };
     let describe = |found: &mut InCloud, text: &str| found.routers.get_mut("router-1").unwrap().description = text.to_owned();
     check(&|_, _| {}, Ok(Some(None)));
-    check(&|_, found| describe(found, INSTALLERS), Ok(Some(Some("the installer made it"))));
+    check(&|_, found| describe(found, INSTALLERS), Ok(Some(Some("the installer created it"))));
     check(
         &|_, found| found.routers.get_mut("router-1").unwrap().tags.clear(),
         Ok(Some(Some("it lacks the tag openshiftClusterID=ocp-1"))),

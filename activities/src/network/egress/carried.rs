@@ -35,7 +35,7 @@ impl Activity for AwaitEgress {
     type Output = EgressSeen;
 
     fn summary(&self) -> String {
-        format!("look whether all egress IPs, egress firewalls and multicast came over to {}", self.plugin)
+        format!("check that all egress IPs, egress firewalls and multicast were migrated to {}", self.plugin)
     }
 
     fn assumed(&self) -> Option<EgressSeen> {
@@ -51,7 +51,7 @@ impl Activity for AwaitEgress {
             if astray.is_empty() || cx.now().since(begun) >= limit {
                 return Ok(EgressSeen { astray });
             }
-            cx.progress(format!("not everything is carried over yet: {}", astray.join("; ")));
+            cx.progress(format!("not everything has been migrated yet: {}", astray.join("; ")));
             cx.sleep(PAUSE).await;
         }
     }

@@ -17,6 +17,7 @@ use super::settings::Features;
 use crate::cluster::Cluster;
 use crate::error::CallError;
 use crate::ovn::hex;
+use crate::plural::count;
 use crate::views::{EgressRule, EgressRules};
 use ovn::OvnEgress;
 use sdn::SdnEgress;
@@ -149,8 +150,7 @@ impl Egress {
         let ips = self.ips.iter().filter_map(|(namespace, was)| ips_astray(namespace, was, of(namespace)));
         let of = |namespace: &String| now.firewalls.get(namespace).map(Vec::as_slice).unwrap_or_default();
         let firewalls = self.firewalls.iter().filter_map(|(namespace, was)| firewall_astray(namespace, was, of(namespace)));
-        let multicast =
-            self.multicast.difference(&now.multicast).map(|namespace| format!("{namespace} has no multicast any more"));
+        let multicast = self.multicast.difference(&now.multicast).map(|namespace| format!("{namespace} no longer has multicast"));
         ips.chain(firewalls).chain(multicast).collect()
     }
 }
@@ -164,7 +164,7 @@ fn ips_astray(namespace: &str, was: &[String], now: &[String]) -> Option<String>
     }
     let had = before.join(", ");
     if after.is_empty() {
-        return Some(format!("{namespace} has no egress IP any more; it had {had}"));
+        return Some(format!("{namespace} no longer has an egress IP; it had {had}"));
     }
     let all = after.join(", ");
     after.dedup();
@@ -177,7 +177,7 @@ fn firewall_astray(namespace: &str, was: &[Vec<String>], now: &[Vec<String>]) ->
     let had = in_words(was);
     match now {
         now if now == was => None,
-        [] => Some(format!("{namespace} has no egress firewall any more; it had: {had}")),
+        [] => Some(format!("{namespace} no longer has an egress firewall; it had: {had}")),
         [_] => Some(format!("{namespace} has another egress firewall: {}; it had: {had}", in_words(now))),
         _ => Some(format!("{namespace} has {} egress firewalls: {}; it had: {had}", now.len(), in_words(now))),
     }
@@ -206,11 +206,6 @@ fn rule_in_words(rule: &EgressRule) -> String {
     let to: Vec<String> = names.chain(nodes).collect();
     let ports: Vec<String> = rule.ports.iter().map(|port| format!(" {} {}", port.protocol, port.port)).collect();
     format!("{} {}{}", rule.kind, to.join(" "), ports.concat())
-}
-
-/// `1 namespace`, `2 namespaces`.
-fn count(number: usize, what: &str) -> String {
-    if number == 1 { format!("1 {what}") } else { format!("{number} {what}s") }
 }
 
 /// The first few by name.

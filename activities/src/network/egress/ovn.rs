@@ -60,8 +60,8 @@ impl OvnEgress {
         found
             .map(|ip| {
                 format!(
-                    "egressip {} does not select its namespace by {NAME}: the network operator can't carry it over, nor any after it; \
-                     select one namespace by that label, or delete it",
+                    "egressip {} does not select its namespace by {NAME}: the network operator can't migrate it, nor any after \
+                     it; select one namespace by that label, or delete it",
                     ip.name()
                 )
             })
@@ -77,14 +77,17 @@ impl OvnEgress {
         let finer: Vec<&str> = self.firewalls.iter().filter(finer).map(View::namespace_name).collect();
         if features.keeps_egress_firewalls() && !finer.is_empty() {
             found.push(format!(
-                "OpenShift SDN has no egress firewalls with ports or nodes: their rules will be others in {}",
+                "OpenShift SDN does not support ports or nodes in egress firewalls: the rules will change in {}",
                 named(&finer)
             ));
         }
         let of_some = |ip: &&EgressIp| ip.spec.pod_selector != LabelSelector::default();
         let of_some: Vec<&str> = self.ips.iter().filter(of_some).map(View::name).collect();
         if features.keeps_egress_ips() && !of_some.is_empty() {
-            found.push(format!("OpenShift SDN gives an egress IP to all pods of a namespace, not to some: {}", named(&of_some)));
+            found.push(format!(
+                "OpenShift SDN applies an egress IP to all pods of a namespace, not to some of them: {}",
+                named(&of_some)
+            ));
         }
         found
     }

@@ -81,8 +81,8 @@ impl SdnEgress {
             .map(|(namespace, policies)| {
                 let names: Vec<&str> = policies.iter().map(|policy| policy.name()).collect();
                 format!(
-                    "namespace {namespace} has {} egress network policies ({}): now nothing leaves it, and OVN-Kubernetes would have one \
-                     of them; delete the others",
+                    "namespace {namespace} has {} egress network policies ({}): that blocks all its egress traffic today, and \
+                     OVN-Kubernetes would keep only one of them; delete the others",
                     names.len(),
                     named(&names)
                 )
@@ -100,19 +100,19 @@ impl SdnEgress {
         }
         let with_ips: Vec<&HostSubnet> = self.hosts.iter().filter(|host| !host.egress_ips.is_empty()).collect();
         if with_ips.is_empty() {
-            let line = "no node has an egress IP now (`oc get hostsubnets`): the network operator will carry none over";
+            let line = "no node has an egress IP now (`oc get hostsubnets`): the network operator will migrate none";
             return vec![line.to_owned()];
         }
         let mut found = vec![format!(
-            "{} may be without egress IPs from when nodes are prepared until all have rebooted: in most releases the network operator \
-             takes them off the nodes that early",
+            "{} may have no egress IPs from the preparation of the nodes until all have rebooted: in most releases the network \
+             operator removes them that early",
             named(&of_namespace)
         )];
         let by_hand: Vec<&str> = with_ips.iter().filter(|host| host.egress_cidrs.is_empty()).map(|host| host.name()).collect();
         if !by_hand.is_empty() {
             found.push(format!(
-                "egress IPs were given to {} by hand, without egressCIDRs: the vendor does not support carrying them over, and which \
-                 node has which will change",
+                "egress IPs were assigned to {} by hand, without egressCIDRs: the vendor does not support migrating them, and \
+                 they will move between nodes",
                 named(&by_hand)
             ));
         }

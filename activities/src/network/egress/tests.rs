@@ -74,9 +74,9 @@ fn what_is_lost_doubled_or_changed_is_named_with_what_there_was() {
     check(
         json!({}),
         &[
-            "mail has no egress IP any more; it had 10.0.0.7",
-            "mail has no egress firewall any more; it had: Allow a, Deny b",
-            "mail has no multicast any more",
+            "mail no longer has an egress IP; it had 10.0.0.7",
+            "mail no longer has an egress firewall; it had: Allow a, Deny b",
+            "mail no longer has multicast",
         ],
     );
     check(
@@ -104,7 +104,7 @@ fn what_is_left_behind_is_counted_and_not_expected() {
     check_lines(&objects.blockers(features), &[]);
     check_lines(
         &objects.warnings(features),
-        &["mail may be without egress IPs", "2 namespaces with an egress firewall will be without: mail, shop"],
+        &["mail may have no egress IPs", "2 namespaces with an egress firewall will be without: mail, shop"],
     );
     assert_eq!(objects.egress().unwrap().carried(features), egress(json!({"ips": {"mail": ["10.0.0.7"]}})));
 }
@@ -120,7 +120,7 @@ fn what_openshift_sdn_has_otherwise_is_told() {
         check_lines(&objects.warnings(Features::default()), warnings);
     };
     let given = host(json!(["10.0.0.7"]), json!(["10.0.0.0/24"]));
-    let early = "mail may be without egress IPs from when nodes are prepared";
+    let early = "mail may have no egress IPs from the preparation of the nodes";
     check(given.clone(), json!([policy("mail", "a", &json!([]))]), &[], &[early]);
     check(
         given,
@@ -128,7 +128,7 @@ fn what_openshift_sdn_has_otherwise_is_told() {
         &["namespace mail has 2 egress network policies (a, b)"],
         &[early],
     );
-    check(host(json!(["10.0.0.7"]), json!(null)), json!([]), &[], &[early, "egress IPs were given to worker-0 by hand"]);
+    check(host(json!(["10.0.0.7"]), json!(null)), json!([]), &[], &[early, "egress IPs were assigned to worker-0 by hand"]);
     check(host(json!(null), json!(["10.0.0.0/24"])), json!([]), &[], &["no node has an egress IP now"]);
 }
 
@@ -145,7 +145,7 @@ fn what_openshift_sdn_can_not_have_is_told() {
     let port = json!([{"type": "Allow", "to": {"cidrSelector": "10.1.0.0/16"}, "ports": [{"protocol": "TCP", "port": 25}]}]);
     let objects = ovn(json!([]), ips, json!([policy("mail", "default", &port)]));
     check_lines(&objects.blockers(Features::default()), &["egressip by-team does not select its namespace by"]);
-    let warnings = ["their rules will be others in mail", "to all pods of a namespace, not to some: of-some"];
+    let warnings = ["the rules will change in mail", "to all pods of a namespace, not to some of them: of-some"];
     check_lines(&objects.warnings(Features::default()), &warnings);
     let none = Features { egress_ip: Some(false), egress_firewall: Some(false), multicast: None };
     check_lines(&objects.blockers(none), &[]);

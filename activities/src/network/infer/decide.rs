@@ -69,7 +69,7 @@ impl<'a> Fates<'a> {
 fn has_rebooted(picture: &Picture, node: &Seen) -> Result<bool, String> {
     let booted = node.booted.clone()?;
     let (Some(namespace), Some(daemons)) = (picture.new_namespace, picture.new_daemons) else {
-        return Err("nothing tells when the network was switched".to_owned());
+        return Err("the time of the network switch is unknown".to_owned());
     };
     let (first, last) = (namespace.min(daemons), namespace.max(daemons));
     if booted >= last.plus(SKEW) {
@@ -77,12 +77,12 @@ fn has_rebooted(picture: &Picture, node: &Seen) -> Result<bool, String> {
     } else if booted.plus(SKEW) <= first {
         Ok(false)
     } else {
-        Err(format!("it runs since {booted}, too near to the switch, which was at {}", between(first, last)))
+        Err(format!("it booted at {booted}, too close to the switch, which was at {}", between(first, last)))
     }
 }
 
 fn between(first: Timestamp, last: Timestamp) -> String {
-    if last.since(first) <= SKEW { first.to_string() } else { format!("some time from {first} to {last}") }
+    if last.since(first) <= SKEW { first.to_string() } else { format!("some time between {first} and {last}") }
 }
 
 /// The step, or why nobody should go on from here.
@@ -90,17 +90,20 @@ fn standing(picture: &Picture, fates: &Fates<'_>) -> Result<Step, Vec<String>> {
     let one = |line: String| Err(vec![line]);
     let (from, to) = (picture.from.name(), picture.to.name());
     if let Some(otherwise) = picture.otherwise {
-        return one(format!("{otherwise} is under way, which this procedure does not go on with; finish it as it was begun"));
+        return one(format!("{otherwise} is in progress, which this procedure can't continue; finish it the way it was started"));
     }
     if let Some(refused) = &picture.refused {
         let look = "`oc get clusteroperator network -o yaml`";
-        return one(format!("the network operator refuses what it is told: {refused} Take that back ({look}), then adopt again"));
+        return one(format!("the network operator rejects its configuration: {refused} Revert that ({look}), then adopt again"));
     }
     if picture.nodes.is_empty() {
-        return one("the cluster shows no nodes; look at `oc get nodes`".to_owned());
+        return one("the cluster has no nodes; check `oc get nodes`".to_owned());
     }
     if !picture.asked.is_empty() && picture.asked != to {
-        return one(format!("a migration to {} is asked for, not to {to}; find out by whom, and finish that one", picture.asked));
+        return one(format!(
+            "a migration to {} was requested, not to {to}; find out who requested it, and finish that one",
+            picture.asked
+        ));
     }
     match picture.applied.as_str() {
         applied if applied == from => before_the_switch(picture),
@@ -115,14 +118,14 @@ fn before_the_switch(picture: &Picture) -> Result<Step, Vec<String>> {
     if picture.new_daemons.is_some() {
         let (namespace, daemons) = (picture.to.namespace(), picture.to.daemons());
         return one(format!(
-            "{from} is applied, and {namespace} has the daemons of {to}; they contradict each other: look at \
-             `oc get clusteroperator network` and `oc -n {namespace} get daemonset {daemons}`, and find out who put them there"
+            "{from} is applied, but {namespace} has the daemons of {to}: check `oc get clusteroperator network` and `oc -n \
+             {namespace} get daemonset {daemons}`, and find out who created them"
         ));
     }
     if picture.wished == to {
         return one(format!(
-            "spec.networkType is {to} and {from} is still applied: the network operator is at it; wait until \
-             `oc get network.config cluster -o jsonpath='{{.status.networkType}}'` says {to}, then adopt again"
+            "spec.networkType is {to} and {from} is still applied: the network operator is working on it; wait until `oc get \
+             network.config cluster -o jsonpath='{{.status.networkType}}'` says {to}, then adopt again"
         ));
     }
     if picture.wished != from {
@@ -132,11 +135,11 @@ fn before_the_switch(picture: &Picture) -> Result<Step, Vec<String>> {
     if picture.asked.is_empty() {
         if prepared == 0 && picture.accepted.is_empty() {
             let workflow = workflow(picture.from);
-            return one(format!("nothing of a migration to {to} has begun; `windlass start {workflow}` makes it from the start"));
+            return one(format!("no migration to {to} has started yet; run it with `windlass start {workflow}`"));
         }
         return one(format!(
-            "nobody asks for a migration any more, and {prepared} of {} nodes are prepared for {to}: they are on their way back; wait \
-             until `oc get mcp` shows every pool updated, then `windlass start {}`",
+            "the migration was withdrawn, and {prepared} of {} nodes are still prepared for {to}: they are being rolled back; \
+             wait until `oc get mcp` shows every pool updated, then `windlass start {}`",
             picture.nodes.len(),
             workflow(picture.from)
         ));
@@ -150,14 +153,14 @@ fn after_the_switch(picture: &Picture, fates: &Fates<'_>) -> Result<Step, Vec<St
     let to = picture.to.name();
     if picture.wished != picture.applied {
         return one(format!(
-            "{to} is applied and spec.networkType is {}: somebody switches it back; find out who, and let one of you finish",
+            "{to} is applied but spec.networkType is {}: someone is switching it back; find out who, and agree on who finishes",
             picture.wished
         ));
     }
     if picture.asked != picture.accepted || picture.old_daemons || picture.new_daemons.is_none() {
         return one(
-            "the network operator has not yet done what it is told; wait until `oc get clusteroperator network` is not progressing, \
-             then adopt again"
+            "the network operator has not applied its configuration yet; wait until `oc get clusteroperator network` is not \
+             progressing, then adopt again"
                 .to_owned(),
         );
     }
@@ -168,8 +171,8 @@ fn after_the_switch(picture: &Picture, fates: &Fates<'_>) -> Result<Step, Vec<St
         let look = |(node, why): &(&Seen, String)| {
             let name = &node.boot.node;
             format!(
-                "whether {name} has rebooted since the switch can't be told: {why}; look at it with \
-                 `oc debug node/{name} -- chroot /host uptime -s`, reboot it by hand if it has not, then adopt again"
+                "can't tell whether {name} has rebooted since the switch: {why}; check with `oc debug node/{name} -- chroot \
+                 /host uptime -s`, reboot it by hand if it has not, then adopt again"
             )
         };
         return Err(fates.unknown.iter().map(look).collect());
@@ -177,8 +180,8 @@ fn after_the_switch(picture: &Picture, fates: &Fates<'_>) -> Result<Step, Vec<St
     if picture.asked.is_empty() && !fates.left.is_empty() {
         let node = &fates.left[0].boot.node;
         return one(format!(
-            "the migration was ended, and {} have not rebooted since the switch: they contradict each other, and nothing is done of itself; \
-             reboot each of them by hand (`oc debug node/{node} -- chroot /host shutdown -r +1`), then adopt again",
+            "the migration was ended, but {} have not rebooted since the switch; windlass won't do that on its own: reboot each \
+             of them by hand (`oc debug node/{node} -- chroot /host shutdown -r +1`), then adopt again",
             names(&fates.left)
         ));
     }
@@ -196,7 +199,10 @@ fn after_the_switch(picture: &Picture, fates: &Fates<'_>) -> Result<Step, Vec<St
 }
 
 fn without_network(why: &str) -> String {
-    format!("{why}: it would come back from its reboot without a network; have its pool rolled out first, then adopt again")
+    format!(
+        "{why}: it would come back from its reboot without a network; let its pool finish the rollout first, then adopt \
+             again"
+    )
 }
 
 /// The workflow that leads away from a plugin.
@@ -243,12 +249,11 @@ fn evidence(picture: &Picture, fates: &Fates<'_>) -> Vec<String> {
     lines.push(format!("namespace {}: {namespace}, its daemons {daemons}", picture.to.namespace()));
     if picture.applied == picture.to.name() {
         let since = |node: &Seen| node.booted.as_ref().map_or_else(Clone::clone, ToString::to_string);
-        lines
-            .extend(fates.rebooted.iter().map(|node| format!("{} runs since {}, after the switch", node.boot.node, since(node))));
-        lines.extend(fates.left.iter().map(|node| format!("{} runs since {}, before the switch", node.boot.node, since(node))));
+        lines.extend(fates.rebooted.iter().map(|node| format!("{} booted at {}, after the switch", node.boot.node, since(node))));
+        lines.extend(fates.left.iter().map(|node| format!("{} booted at {}, before the switch", node.boot.node, since(node))));
     }
     let unwell = if picture.unwell.is_empty() { "none".to_owned() } else { picture.unwell.join(", ") };
-    lines.push(format!("operators that are not well: {unwell}"));
+    lines.push(format!("unhealthy operators: {unwell}"));
     lines
 }
 
@@ -258,15 +263,15 @@ fn in_words(picture: &Picture, fates: &Fates<'_>, step: Step) -> (Vec<String>, V
     let asked = format!("asking for the migration to {to}");
     let prepared = format!("preparing the {count} nodes, with the reboot that each made for it");
     let switched = format!("the switch from {from} to {to}");
-    let clean = format!("end the migration, take the settings of {from} away, delete namespace {}", from.namespace());
+    let clean = format!("end the migration, remove the settings of {from}, delete namespace {}", from.namespace());
     let switch = format!("switch the network from {from} to {to}, after gate switch-network and in a window if one is named");
-    let reboot = format!("tell each of the {count} nodes to reboot once");
-    let wait = "wait until every pool has rolled out, and prove that every node is prepared".to_owned();
+    let reboot = format!("reboot each of the {count} nodes once");
+    let wait = "wait until every pool has rolled out, and verify that every node is prepared".to_owned();
     match step {
         Step::Preparing => (vec![asked], vec![wait, switch, reboot, clean]),
         Step::Prepared => (vec![asked, prepared], vec![switch, reboot, clean]),
         Step::Switched => {
-            let tell = format!("tell {} to reboot once", names(&fates.left));
+            let tell = format!("reboot {} once", names(&fates.left));
             let mut done = vec![asked, prepared, switched];
             if !fates.rebooted.is_empty() {
                 done.push(format!("the reboot of {}", names(&fates.rebooted)));
@@ -275,12 +280,12 @@ fn in_words(picture: &Picture, fates: &Fates<'_>, step: Step) -> (Vec<String>, V
         }
         Step::Rebooted => (vec![asked, prepared, switched, format!("the reboot of all {count} nodes")], vec![clean]),
         Step::CleanedInPart => {
-            let settings = picture.old_settings.then(|| format!("take the settings of {from} away"));
+            let settings = picture.old_settings.then(|| format!("remove the settings of {from}"));
             let namespace = picture.old_namespace.as_ref().map(|_| format!("delete namespace {}", from.namespace()));
             let done = vec![switched, format!("the reboot of all {count} nodes"), "ending the migration".to_owned()];
             (done, [settings, namespace].into_iter().flatten().collect())
         }
-        Step::Done => (vec!["everything".to_owned()], vec!["wait until the cluster is well".to_owned()]),
+        Step::Done => (vec!["everything".to_owned()], vec!["wait until the cluster is healthy".to_owned()]),
     }
 }
 

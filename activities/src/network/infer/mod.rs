@@ -84,7 +84,7 @@ impl Activity for InferStep {
     type Output = Inferred;
 
     fn summary(&self) -> String {
-        format!("find out how far the migration from {} to {} has come", self.from, self.to)
+        format!("find out how far the migration from {} to {} got", self.from, self.to)
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Inferred, ActivityError> {

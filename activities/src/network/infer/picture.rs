@@ -113,7 +113,7 @@ pub(super) async fn take(
     picture.nodes = seen(cx, (to, &configs), nodes, ask).await?;
     let (then, still) = objects(cluster).await?;
     if then.meta_version() != network.meta_version() || still.meta_version() != operator.meta_version() {
-        let message = "the network was changed while it was looked at; wait until nobody works on it, then retry";
+        let message = "the network changed while it was being read; wait until no one else is working on it, then retry";
         return Err(ActivityError::transient("changed-meanwhile", message));
     }
     Ok(picture)
@@ -151,7 +151,7 @@ async fn seen(
     for (number, node) in (1..).zip(&nodes) {
         let boot = Boot::of(node);
         let booted = if ask {
-            cx.progress(format!("asking the hosts since when they run: {number} of {}", nodes.len()));
+            cx.progress(format!("reading the boot times of the hosts: {number} of {}", nodes.len()));
             booted(cx.world(), node, &boot.node).await?
         } else {
             Err("not asked".to_owned())
@@ -182,9 +182,9 @@ async fn booted(cluster: &Cluster, node: &Node, name: &NodeName) -> Result<Resul
 /// The start of the boot in `/proc/stat`, if the host is in the boot that its node tells of.
 fn read_boot(text: &str, boot_id: &str) -> Result<Timestamp, String> {
     let seconds = text.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse::<i64>().ok());
-    let seconds = seconds.ok_or_else(|| "its kernel does not say since when it runs".to_owned())?;
+    let seconds = seconds.ok_or_else(|| "its kernel does not report when it booted".to_owned())?;
     if text.lines().last().map(str::trim) != Some(boot_id) {
-        return Err("it has rebooted just now".to_owned());
+        return Err("it rebooted just now".to_owned());
     }
     Ok(Timestamp::from_micros(seconds.saturating_mul(1_000_000)))
 }
@@ -209,8 +209,8 @@ mod tests {
             assert_eq!(found, expect.map_err(str::to_owned), "{text}");
         };
         check("cpu  1 2\nbtime 1772431200\nprocesses 9\nb1\n", Ok(1_772_431_200));
-        check("cpu  1 2\nbtime 1772431200\nb2\n", Err("it has rebooted just now"));
-        check("cpu  1 2\nbtime soon\nb1\n", Err("its kernel does not say since when it runs"));
-        check("", Err("its kernel does not say since when it runs"));
+        check("cpu  1 2\nbtime 1772431200\nb2\n", Err("it rebooted just now"));
+        check("cpu  1 2\nbtime soon\nb1\n", Err("its kernel does not report when it booted"));
+        check("", Err("its kernel does not report when it booted"));
     }
 }

@@ -125,37 +125,37 @@ fn what_is_mixed_or_contradicts_itself_is_refused_with_what_to_do() {
     let set = |field: fn(&mut Picture) -> &mut String, text: &'static str| {
         move |picture: &mut Picture| *field(picture) = text.to_owned()
     };
-    check(before(), &|_| {}, &["nothing of a migration to OVNKubernetes has begun", "windlass start sdn-to-ovn"]);
-    check(before(), &|picture| picture.nodes[0].unprepared = None, &["1 of 2 nodes", "on their way back", "oc get mcp"]);
-    check(before(), &set(|picture| &mut picture.accepted, OVN), &["on their way back"]);
+    check(before(), &|_| {}, &["no migration to OVNKubernetes has started yet", "windlass start sdn-to-ovn"]);
+    check(before(), &|picture| picture.nodes[0].unprepared = None, &["1 of 2 nodes", "they are being rolled back", "oc get mcp"]);
+    check(before(), &set(|picture| &mut picture.accepted, OVN), &["they are being rolled back"]);
     check(before(), &|picture| picture.nodes.clear(), &["no nodes"]);
-    check(prepared(), &|picture| picture.otherwise = Some("a live migration"), &["a live migration is under way"]);
+    check(prepared(), &|picture| picture.otherwise = Some("a live migration"), &["a live migration is in progress"]);
     let refused = |picture: &mut Picture| picture.refused = Some("cannot change ServiceNetwork during migration.".to_owned());
     check(prepared(), &refused, &["cannot change ServiceNetwork", "oc get clusteroperator network"]);
-    check(prepared(), &set(|picture| &mut picture.asked, "Calico"), &["a migration to Calico is asked for"]);
+    check(prepared(), &set(|picture| &mut picture.asked, "Calico"), &["a migration to Calico was requested"]);
     check(prepared(), &set(|picture| &mut picture.applied, "Kuryr"), &["the cluster's network is Kuryr"]);
-    check(prepared(), &set(|picture| &mut picture.wished, OVN), &["the network operator is at it; wait until"]);
+    check(prepared(), &set(|picture| &mut picture.wished, OVN), &["the network operator is working on it; wait until"]);
     check(prepared(), &set(|picture| &mut picture.wished, "Calico"), &["set it back to OpenShiftSDN"]);
-    check(prepared(), &|picture| picture.new_daemons = Some(switch()), &["contradict", "get daemonset ovnkube-node"]);
-    check(switched([300, 300]), &set(|picture| &mut picture.wished, SDN), &["somebody switches it back"]);
-    check(switched([300, 300]), &set(|picture| &mut picture.accepted, ""), &["has not yet done what it is told"]);
-    check(switched([300, 300]), &|picture| picture.old_daemons = true, &["has not yet done what it is told"]);
-    check(switched([300, 300]), &|picture| picture.new_daemons = None, &["has not yet done what it is told"]);
-    check(switched([30, 300]), &|_| {}, &["whether master-0 has rebooted", "too near to the switch", "oc debug node/master-0"]);
-    check(switched([-30, 300]), &|_| {}, &["too near to the switch"]);
+    check(prepared(), &|picture| picture.new_daemons = Some(switch()), &["has the daemons of", "get daemonset ovnkube-node"]);
+    check(switched([300, 300]), &set(|picture| &mut picture.wished, SDN), &["someone is switching it back"]);
+    check(switched([300, 300]), &set(|picture| &mut picture.accepted, ""), &["has not applied its configuration yet"]);
+    check(switched([300, 300]), &|picture| picture.old_daemons = true, &["has not applied its configuration yet"]);
+    check(switched([300, 300]), &|picture| picture.new_daemons = None, &["has not applied its configuration yet"]);
+    check(switched([30, 300]), &|_| {}, &["whether master-0 has rebooted", "too close to the switch", "oc debug node/master-0"]);
+    check(switched([-30, 300]), &|_| {}, &["too close to the switch"]);
     let hangs = |picture: &mut Picture| picture.nodes[1].booted = Err("it is not ready".to_owned());
-    check(switched([300, 300]), &hangs, &["whether worker-0 has rebooted since the switch can't be told: it is not ready"]);
+    check(switched([300, 300]), &hangs, &["can't tell whether worker-0 has rebooted since the switch: it is not ready"]);
     // A namespace that an earlier migration left: boots between it and the daemons tell nothing.
     let old = |picture: &mut Picture| picture.new_namespace = Some(Timestamp::from_micros(1_770_000_000_000_000));
-    check(switched([-900, 300]), &old, &["whether master-0 has rebooted", "some time from"]);
+    check(switched([-900, 300]), &old, &["whether master-0 has rebooted", "some time between"]);
     let bare = |picture: &mut Picture| picture.nodes[0].unprepared = Some("master-0 runs old".to_owned());
     check(switched([-900, 300]), &bare, &["master-0 runs old: it would come back from its reboot without a network"]);
-    check(ended([-900, 300]), &|_| {}, &["the migration was ended, and master-0 have not rebooted", "shutdown -r +1"]);
+    check(ended([-900, 300]), &|_| {}, &["the migration was ended, but master-0 have not rebooted", "shutdown -r +1"]);
     let unwell = |picture: &mut Picture| {
         (picture.old_settings, picture.old_namespace) = (false, None);
         picture.unwell = vec!["ingress".to_owned()];
     };
-    check(ended([-900, 300]), &unwell, &["the migration was ended, and master-0"]);
+    check(ended([-900, 300]), &unwell, &["the migration was ended, but master-0"]);
 }
 
 #[test]

@@ -53,8 +53,8 @@ impl Activity for ArmReboot {
 
     fn summary(&self) -> String {
         match &self.way {
-            HostAccess::Daemon => format!("tell {} to reboot once, unless it has", self.boot.node),
-            HostAccess::Ssh { user } => format!("tell {} over ssh, as {user}, to reboot once, unless it has", self.boot.node),
+            HostAccess::Daemon => format!("reboot {} once, unless it already has", self.boot.node),
+            HostAccess::Ssh { user } => format!("reboot {} once over ssh as {user}, unless it already has", self.boot.node),
         }
     }
 
@@ -98,7 +98,7 @@ impl Activity for ArmReboot {
             return Ok(RebootArmed::AlreadyArmed);
         }
         let message = format!(
-            "{} could not be told to reboot: {}; look at `{} systemctl list-timers`, then retry",
+            "{} could not be rebooted: {}; check `{} systemctl list-timers`, then retry",
             self.boot.node,
             told.in_words(),
             host.shell()
@@ -132,10 +132,10 @@ mod tests {
             assert_eq!(serde_json::from_value::<ArmReboot>(serde_json::to_value(arm).unwrap()).unwrap(), *arm);
         };
         let exec = "EXEC openshift-machine-config-operator/machine-config-daemon on a: systemd-run … systemctl reboot";
-        check(&daemon, "tell a to reboot once, unless it has", exec);
+        check(&daemon, "reboot a once, unless it already has", exec);
         let boot = Boot { addresses: vec!["10.0.0.5".parse().unwrap()], ..daemon.boot.clone() };
         let ssh = ArmReboot { boot, way: HostAccess::Ssh { user: "core".to_owned() }, ..daemon };
         let words = "ssh core@10.0.0.5 sudo -n systemd-run … systemctl reboot";
-        check(&ssh, "tell a over ssh, as core, to reboot once, unless it has", words);
+        check(&ssh, "reboot a once over ssh as core, unless it already has", words);
     }
 }

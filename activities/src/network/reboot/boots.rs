@@ -66,14 +66,14 @@ impl Activity for ReadBoots {
     type Output = Boots;
 
     fn summary(&self) -> String {
-        "read which boot every node is in".to_owned()
+        "read the boot ID of every node".to_owned()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Boots, ActivityError> {
         let mut nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
         nodes.sort_by(|a, b| a.name().cmp(b.name()));
         if let Some(silent) = nodes.iter().find(|node| node.status.node_info.boot_id.is_empty()) {
-            let message = format!("node {} does not tell its boot id; nothing could prove that it rebooted once", silent.name());
+            let message = format!("node {} does not report its boot ID, so its reboot could not be verified", silent.name());
             return Err(ActivityError::permanent("no-boot-id", message));
         }
         let (control_plane, workers): (Vec<&Node>, Vec<&Node>) = nodes.iter().partition(|node| node.is_control_plane());

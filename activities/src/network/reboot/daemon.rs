@@ -32,7 +32,7 @@ impl<'a> Daemon<'a> {
         };
         let running = pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()).find(is_daemon);
         let pod = running.map(|pod| pod.name().to_owned()).ok_or_else(|| {
-            let advice = format!("look at `oc -n {NAMESPACE} get pods -o wide`, then retry");
+            let advice = format!("check `oc -n {NAMESPACE} get pods -o wide`, then retry");
             ActivityError::transient("no-daemon", format!("no {DAEMON} runs on {node}; {advice}"))
         })?;
         Ok(Self { cluster, pod })

@@ -37,7 +37,7 @@ impl Activity for CheckLogins {
     type Output = Logins;
 
     fn summary(&self) -> String {
-        format!("check that {} may log in to every host, and use sudo there", self.user)
+        format!("check that {} can log in to every host and use sudo there", self.user)
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Logins, ActivityError> {
@@ -47,7 +47,7 @@ impl Activity for CheckLogins {
         let logins: Vec<_> = boots.iter().map(|boot| self.trouble(cx.world(), boot).boxed()).collect();
         let found = futures::future::join_all(logins).await;
         let blockers = by_cause(boots.iter().zip(found)).into_iter().map(|(names, cause)| {
-            format!("{names} can't be told to reboot over ssh by {}: {cause}; mend it, or choose --reboot-by daemon", self.user)
+            format!("{names} can't be rebooted over ssh as {}: {cause}; fix that, or choose --reboot-by daemon", self.user)
         });
         Ok(Logins { hosts: u32::try_from(boots.len()).unwrap_or(u32::MAX), blockers: blockers.collect() })
     }
@@ -67,7 +67,7 @@ pub(super) fn by_cause<'a>(found: impl Iterator<Item = (&'a Boot, Option<String>
 impl CheckLogins {
     /// Why a host could not be told; the same words for the same cause on every host.
     async fn trouble(&self, cluster: &Cluster, boot: &Boot) -> Option<String> {
-        let Some(address) = boot.addresses.first().copied() else { return Some("it tells no address".to_owned()) };
+        let Some(address) = boot.addresses.first().copied() else { return Some("it has no address".to_owned()) };
         let ssh = match Ssh::new(cluster, address, &self.user) {
             Ok(ssh) => ssh,
             Err(error) => return Some(error.message),
@@ -80,7 +80,7 @@ impl CheckLogins {
             return Some(tail(without_place(&told.in_words())).to_owned());
         }
         let said = String::from_utf8_lossy(&told.stdout).trim().to_owned();
-        (said != boot.boot_id).then(|| "another host answers at its address: it is in another boot".to_owned())
+        (said != boot.boot_id).then(|| "another host answers at its address: its boot ID differs".to_owned())
     }
 }
 

@@ -61,7 +61,7 @@ pub(super) async fn tell(cx: &ActivityContext<Cluster>, wait: &AwaitReboots, bud
 fn away(since: Timestamp, now: Timestamp, budget: Duration) -> String {
     let minutes = now.since(since).as_secs() / 60;
     let until = since.plus(budget).to_datetime().format("%H:%M:%SZ");
-    format!("the API server is away for {minutes} min, waited for until {until}; ")
+    format!("the API server has been unreachable for {minutes} min, waiting until {until}; ")
 }
 
 /// Says which hosts answer, for whoever has no connection to their cluster yet; nothing of a simulated one, which has no hosts.
@@ -95,7 +95,7 @@ async fn servers(cluster: &Cluster, wait: &AwaitReboots) -> String {
     let asked = async { cluster.cloud(name).await?.list::<Server>(&[]).await };
     match tokio::time::timeout(CLOUD_LIMIT, asked).await {
         Ok(Ok(servers)) => format!("; cloud {name}: {}", of_servers(&wait.boots, &servers)),
-        Ok(Err(_)) | Err(_) => format!("; cloud {name} tells nothing"),
+        Ok(Err(_)) | Err(_) => format!("; cloud {name} does not answer"),
     }
 }
 
@@ -117,17 +117,17 @@ fn of_servers(boots: &[Boot], servers: &[Server]) -> String {
 
 fn in_words(looks: &[Look<'_>]) -> String {
     if looks.is_empty() {
-        return "no address of a host is known".to_owned();
+        return "no host address is known".to_owned();
     }
     let silent: Vec<&str> =
         looks.iter().filter(|look| !look.ssh && look.api != Some(true)).map(|look| look.boot.node.as_str()).collect();
     if silent.len() == looks.len() {
-        return format!("of {} hosts none answers from here: they boot, or the way to them (a VPN) is gone", looks.len());
+        return format!("none of {} hosts answers: they are rebooting, or unreachable from here (is the VPN up?)", looks.len());
     }
     let ssh = looks.iter().filter(|look| look.ssh).count();
     let (all, api) = (looks.iter().filter(|look| look.api.is_some()).count(), looks.iter().filter(|look| look.api == Some(true)));
     let control_plane = if all > 0 { format!(", {} of {all} on {API}", api.count()) } else { String::new() };
-    let words = format!("of {} hosts {ssh} answer on port {SSH}{control_plane}", looks.len());
+    let words = format!("{ssh} of {} hosts answer on port {SSH}{control_plane}", looks.len());
     if silent.is_empty() {
         return words;
     }
@@ -157,10 +157,10 @@ mod tests {
             });
             assert_eq!(in_words(&looks.collect::<Vec<_>>()), expect);
         };
-        check(&[0, 1, 4], &[0], "of 8 hosts 3 answer on port 22, 1 of 3 on 6443; not answering: n2, n3, n5, n6, n7");
-        check(&[0], &[], "of 8 hosts 1 answer on port 22, 0 of 3 on 6443; not answering: n1, n2, n3, n4, n5, …");
-        check(&[0, 1, 2, 3, 4, 5, 6, 7], &[0, 1, 2], "of 8 hosts 8 answer on port 22, 3 of 3 on 6443");
-        check(&[], &[], "of 8 hosts none answers from here: they boot, or the way to them (a VPN) is gone");
+        check(&[0, 1, 4], &[0], "3 of 8 hosts answer on port 22, 1 of 3 on 6443; not answering: n2, n3, n5, n6, n7");
+        check(&[0], &[], "1 of 8 hosts answer on port 22, 0 of 3 on 6443; not answering: n1, n2, n3, n4, n5, …");
+        check(&[0, 1, 2, 3, 4, 5, 6, 7], &[0, 1, 2], "8 of 8 hosts answer on port 22, 3 of 3 on 6443");
+        check(&[], &[], "none of 8 hosts answers: they are rebooting, or unreachable from here (is the VPN up?)");
     }
 
     /// Seen to fail with: only servers that are off named.

@@ -43,7 +43,7 @@ impl Seen {
             outcome => outcome?,
         };
         let actions: Actions = serde_json::from_value(actions).map_err(|error| {
-            ActivityError::permanent("unreadable", format!("what was done to server {id} can't be read: {error}"))
+            ActivityError::permanent("unreadable", format!("the action log of server {id} can't be read: {error}"))
         })?;
         let reboots = actions.all.into_iter().filter(|action| action.action == "reboot").collect();
         let server = cloud.get::<Server>(id.as_str()).await?;

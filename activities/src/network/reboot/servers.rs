@@ -41,7 +41,7 @@ impl Activity for CheckServers {
     type Output = Logins;
 
     fn summary(&self) -> String {
-        format!("check that every host is a server that runs in cloud {}", self.cloud)
+        format!("check that every host is a running server in cloud {}", self.cloud)
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Logins, ActivityError> {
@@ -51,7 +51,7 @@ impl Activity for CheckServers {
         let found = read_all(cx.world(), &self.cloud, boots.iter()).await;
         let blockers = troubles(boots.iter(), &found)
             .into_iter()
-            .map(|trouble| format!("{trouble}; mend it, or choose another --reboot-by"));
+            .map(|trouble| format!("{trouble}; fix that, or choose another --reboot-by"));
         Ok(Logins { hosts: u32::try_from(boots.len()).unwrap_or(u32::MAX), blockers: blockers.collect() })
     }
 }
@@ -92,14 +92,14 @@ impl Activity for ReadServers {
     type Output = HostServers;
 
     fn summary(&self) -> String {
-        format!("read in cloud {} which reboots every host was told before", self.cloud)
+        format!("read the earlier reboots of every host in cloud {}", self.cloud)
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<HostServers, ActivityError> {
         let found = read_all(cx.world(), &self.cloud, self.boots.all()).await;
         let troubles = troubles(self.boots.all(), &found);
         if !troubles.is_empty() {
-            let message = format!("{}; mend it, then retry", troubles.join("; "));
+            let message = format!("{}; fix that, then retry", troubles.join("; "));
             let passes = found.iter().filter_map(|found| found.as_ref().err()).any(|error| error.kind == FailureKind::Transient);
             let error = if passes { ActivityError::transient } else { ActivityError::permanent };
             return Err(error("servers", message));
@@ -118,10 +118,10 @@ impl HostServer {
     /// Reads one; the causes of failures have the same words on every host.
     async fn read(cluster: &Cluster, cloud: &str, boot: &Boot) -> Result<Self, ActivityError> {
         let off = |cause: String| ActivityError::permanent("no-server", cause);
-        let id = boot.server.clone().ok_or_else(|| off("its spec.providerID names no server of OpenStack".to_owned()))?;
+        let id = boot.server.clone().ok_or_else(|| off("its spec.providerID is not an OpenStack server".to_owned()))?;
         let seen = Seen::of(cluster, cloud, &id).await.map_err(|error| {
             let message = error.message.replace(&format!("/{id}"), "");
-            ActivityError { message: message.trim_end_matches("; mend it, then retry").to_owned(), ..error }
+            ActivityError { message: message.trim_end_matches("; fix that, then retry").to_owned(), ..error }
         })?;
         let seen = seen.ok_or_else(|| off(format!("cloud {cloud} does not have its server")))?;
         if !seen.runs() {
@@ -143,5 +143,5 @@ async fn read_all(cluster: &Cluster, cloud: &str, boots: impl Iterator<Item = &B
 fn troubles<'a>(boots: impl Iterator<Item = &'a Boot>, found: &[Result<HostServer, ActivityError>]) -> Vec<String> {
     let causes = found.iter().map(|found| found.as_ref().err().map(|error| error.message.clone()));
     let each = by_cause(boots.zip(causes)).into_iter();
-    each.map(|(names, cause)| format!("{names} can't be told to reboot by OpenStack: {cause}")).collect()
+    each.map(|(names, cause)| format!("{names} can't be rebooted by OpenStack: {cause}")).collect()
 }

@@ -58,7 +58,7 @@ impl Activity for RebootServer {
     type Output = ServerRebooted;
 
     fn summary(&self) -> String {
-        format!("have cloud {} reboot {} once, unless it has", self.cloud, self.host.node)
+        format!("have cloud {} reboot {} once, unless it already has", self.cloud, self.host.node)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -76,13 +76,13 @@ impl Activity for RebootServer {
             Standing::Idle(_) => {}
             Standing::Busy(seen) => return Err(ActivityError::transient("server-busy", seen)),
             Standing::Off(seen) => {
-                let message = format!("{seen}; look at `openstack server show {id}`, have it run, then retry");
+                let message = format!("{seen}; check `openstack server show {id}`, start the server, then retry");
                 return Err(ActivityError::permanent("server-off", message));
             }
         }
         let cloud = cluster.cloud(&self.cloud).await?;
         match cloud.change::<Server>(Method::POST, id.as_str(), "action", &soft()).await {
-            Ok(_) => Ok(ServerRebooted { evidence: format!("cloud {} reboots server {id}", self.cloud) }),
+            Ok(_) => Ok(ServerRebooted { evidence: format!("cloud {} is rebooting server {id}", self.cloud) }),
             Err(CallFailed::Conflict(said)) => match self.look(cluster).await? {
                 Standing::Told(evidence) => Ok(ServerRebooted { evidence }),
                 Standing::Idle(_) | Standing::Busy(_) | Standing::Off(_) => Err(ActivityError::transient("server-busy", said)),
@@ -123,18 +123,21 @@ impl RebootServer {
     fn judge(&self, boot_id: Option<&str>, seen: Result<Option<Seen>, ActivityError>) -> Result<Standing, ActivityError> {
         let HostServer { node, id, reboots, .. } = &self.host;
         if let Some(now) = boot_id.filter(|now| !now.is_empty() && *now != self.host.boot_id) {
-            return Ok(Standing::Told(format!("{node} is in another boot, {now}")));
+            return Ok(Standing::Told(format!("{node} has rebooted, its boot ID is now {now}")));
         }
         let Some(seen) = seen? else {
-            let message = format!("cloud {} has no server {id}, which {node} was; nothing was touched", self.cloud);
+            let message = format!("cloud {} has no server {id}, which was {node}; nothing was changed", self.cloud);
             return Err(ActivityError::permanent("no-server", message));
         };
         if let Some(reboot) = seen.reboots.iter().find(|reboot| !reboots.contains(&reboot.request_id)) {
             let (request, at) = (&reboot.request_id, &reboot.start_time);
-            return Ok(Standing::Told(format!("cloud {} reboots server {id} since {at}, by request {request}", self.cloud)));
+            return Ok(Standing::Told(format!(
+                "cloud {} has been rebooting server {id} since {at}, by request {request}",
+                self.cloud
+            )));
         }
         let (status, task) = (&seen.server.status, &seen.server.task_state);
-        let words = format!("cloud {} knows of no new reboot of {node}, whose server {id} is {status}", self.cloud);
+        let words = format!("cloud {} has no record of a new reboot of {node}, whose server {id} is {status}", self.cloud);
         Ok(match task.as_str() {
             "" if status == "ACTIVE" => Standing::Idle(words),
             "" if !seen.runs() => Standing::Off(words),
@@ -164,13 +167,13 @@ mod tests {
         };
         let seen = |status: &str, task: &str, reboots: &[&str]| Ok(Some(Seen::new(status, task, reboots)));
         let away = || Err(ActivityError::transient("unreachable", "no connection"));
-        let by_request = "told: cloud prod reboots server s1 since noon, by request new";
+        let by_request = "told: cloud prod has been rebooting server s1 since noon, by request new";
         check(Some("1"), seen("ACTIVE", "", &["old"]), "idle");
         check(None, seen("ACTIVE", "", &["old"]), "idle");
         check(Some("1"), seen("ACTIVE", "", &["new", "old"]), by_request);
         check(None, seen("REBOOT", "rebooting", &["new", "old"]), by_request);
-        check(Some("2"), seen("ACTIVE", "", &["old"]), "told: a is in another boot, 2");
-        check(Some("2"), away(), "told: a is in another boot, 2");
+        check(Some("2"), seen("ACTIVE", "", &["old"]), "told: a has rebooted, its boot ID is now 2");
+        check(Some("2"), away(), "told: a has rebooted, its boot ID is now 2");
         check(Some("1"), away(), "unreachable");
         // Nova has begun, and has not written it down yet.
         check(Some("1"), seen("REBOOT", "rebooting", &["old"]), "busy");

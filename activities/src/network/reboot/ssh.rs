@@ -22,7 +22,7 @@ pub(super) struct Login<'a> {
 impl<'a> Login<'a> {
     pub(super) fn to(cluster: &'a Cluster, boot: &'a Boot, user: &'a str) -> Result<Self, ActivityError> {
         let nowhere = || {
-            let message = format!("node {} tells no address to log in at; nothing was touched", boot.node);
+            let message = format!("node {} has no address to log in to; nothing was changed", boot.node);
             ActivityError::permanent("no-address", message)
         };
         let address = boot.addresses.first().copied().ok_or_else(nowhere)?;
@@ -42,7 +42,7 @@ impl<'a> Login<'a> {
         let told = self.command(&BOOT_ID, Purpose::Look).await?;
         let said = String::from_utf8_lossy(&told.stdout).trim().to_owned();
         if told.code != 0 || said.is_empty() {
-            let message = format!("{} does not tell which boot it is in: {}", self.ssh.place(), told.in_words());
+            let message = format!("{} does not report its boot ID: {}", self.ssh.place(), told.in_words());
             return Err(ActivityError::transient("no-boot-id", message));
         }
         if said == self.boot.boot_id {
@@ -59,8 +59,8 @@ fn judge(said: &str, boot: &Boot, place: &str, nodes: &[Node]) -> Result<Found, 
         Some(name) if name == boot.node.as_str() => Ok(Found::OtherBoot(said.to_owned())),
         Some(other) => {
             let message = format!(
-                "{place} is not {}: it is in boot {said}, and that is {other}; nothing was touched; mend the address or the \
-                 configuration of ssh, then retry",
+                "{place} is not {}: its boot ID is {said}, and that is {other}; nothing was changed; fix the address or the ssh \
+                 configuration, then retry",
                 boot.node
             );
             Err(ActivityError::permanent("wrong-host", message))
@@ -68,8 +68,8 @@ fn judge(said: &str, boot: &Boot, place: &str, nodes: &[Node]) -> Result<Found, 
         // A host that rebooted a moment ago is one that its kubelet has not told of yet.
         None => {
             let message = format!(
-                "{place} is in boot {said}, and {} was in {}; no node of this cluster is known to be in that boot, so it is another \
-                 host, or has rebooted this minute; nothing was touched; look at `ssh {place} hostname`, then retry",
+                "{place} has boot ID {said}, but {} had {}; no node of this cluster has that boot ID, so it is another host, or \
+                 has just rebooted; nothing was changed; check `ssh {place} hostname`, then retry",
                 boot.node, boot.boot_id
             );
             Err(ActivityError::transient("unknown-boot", message))

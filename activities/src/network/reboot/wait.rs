@@ -76,7 +76,7 @@ impl AwaitReboots {
             let what = match snapshot.nodes.get(name) {
                 None => "not there",
                 Some(node) if node.status.node_info.boot_id == boot.boot_id => "not rebooted yet",
-                Some(node) if node.says("Ready") != Status::True => "rebooted and not ready",
+                Some(node) if node.says("Ready") != Status::True => "rebooted but not ready",
                 Some(_) => continue,
             };
             waiting.entry(what).or_default().push(name);

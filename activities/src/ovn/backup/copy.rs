@@ -48,7 +48,7 @@ pub(super) async fn publish(from: &Path, to: &Path, folder: &Path) -> Result<(),
 }
 
 fn not_written(path: &Path, error: &std::io::Error) -> ActivityError {
-    let message = format!("{} can't be written: {error}; make room or name another journal, then retry", path.display());
+    let message = format!("{} can't be written: {error}; free up space or choose another journal, then retry", path.display());
     ActivityError::transient("backup-not-written", message)
 }
 
@@ -77,7 +77,7 @@ fn examine_file(path: &Path, schema: &str) -> Result<(u64, String), String> {
     let mut whole = Reader::open(path).map_err(unread)?;
     let mut records = 0_u64;
     while let Some(header) = whole.line().map_err(unread)? {
-        let wrong = || format!("what came is not a whole database: record {} is damaged", records + 1);
+        let wrong = || format!("the copy is not a complete database: record {} is damaged", records + 1);
         let (length, hash) = parse(&header).ok_or_else(wrong)?;
         let keep = if records == 0 { LARGEST_SCHEMA } else { 0 };
         let (found, text) = whole.record(length, keep).map_err(|_| wrong())?;
@@ -90,7 +90,7 @@ fn examine_file(path: &Path, schema: &str) -> Result<(u64, String), String> {
         records += 1;
     }
     if records < 2 {
-        return Err(format!("what came is not a whole database: it has {records} records, its schema and its content are two"));
+        return Err(format!("the copy is not a complete database: it has {records} records, but schema and content make two"));
     }
     Ok(whole.end())
 }
@@ -106,8 +106,9 @@ fn is_schema(text: &[u8], schema: &str) -> Result<(), String> {
     struct Schema {
         name: String,
     }
-    let found = serde_json::from_slice::<Schema>(text).map_err(|error| format!("the schema that came can't be read: {error}"))?;
-    if found.name == schema { Ok(()) } else { Err(format!("what came is the database {}, not {schema}", found.name)) }
+    let found =
+        serde_json::from_slice::<Schema>(text).map_err(|error| format!("the schema in the copy can't be read: {error}"))?;
+    if found.name == schema { Ok(()) } else { Err(format!("the copy is of the database {}, not {schema}", found.name)) }
 }
 
 /// A file that is read once from its begin to its end, with the hash of all of it.

@@ -42,8 +42,8 @@ async fn only_a_whole_database_of_the_schema_is_a_copy() {
     check(&format!("{good}trailing"), Err("record 3 is damaged")).await;
     check(&good.replace("OVSDB JSON", "OVSDB CLUSTER"), Err("record 1 is damaged")).await;
     let other = record(r#"{"name":"OVN_Southbound"}"#) + &record("{}");
-    check(&other, Err("what came is the database OVN_Southbound, not OVN_Northbound")).await;
-    check(&(record("[]") + &record("{}")), Err("the schema that came can't be read")).await;
+    check(&other, Err("the copy is of the database OVN_Southbound, not OVN_Northbound")).await;
+    check(&(record("[]") + &record("{}")), Err("the schema in the copy can't be read")).await;
 }
 
 /// Seen to fail with: a copy that was damaged since left as it is.

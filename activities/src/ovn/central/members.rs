@@ -80,8 +80,8 @@ impl SetCentralMembers {
         }
         if replicas != was && replicas != goal {
             return Err(format!(
-                "ovn-central has {replicas} replicas; it had {was} when this was planned, and shall have {goal}: somebody else \
-                 changed them; find out who, then plan again"
+                "ovn-central has {replicas} replicas; it had {was} when this was planned and should get {goal}: someone else \
+                 changed that; find out who, then plan again"
             ));
         }
         let mut operations = vec![
@@ -98,7 +98,7 @@ impl SetCentralMembers {
         let begins_so = self.node_ips.iter().zip(&stay).all(|(wished, stays)| wished == *stays);
         if stay.is_empty() || !begins_so {
             let (was, wished) = (list(&self.was), list(&self.node_ips));
-            return Err(format!("{wished} does not begin with the members that stay of {was}, in their order; plan again"));
+            return Err(format!("{wished} does not start with the members of {was} that stay, in their order; plan again"));
         }
         Ok(())
     }
@@ -108,8 +108,8 @@ impl SetCentralMembers {
         for raft in &central.databases {
             if let Some(lost) = raft.voters().find(|server| !self.node_ips.contains(&server.address)) {
                 return Err(format!(
-                    "{} is a member of the {} database and would not start again without its place in NODE_IPS {}; take it out \
-                     of the database first",
+                    "{} is a member of the {} database and could not restart once it is missing from NODE_IPS {}; remove it \
+                     from the database first",
                     lost.address,
                     raft.database,
                     list(&self.node_ips)
@@ -157,7 +157,7 @@ mod tests {
         check(2, "1,2,3", Ok(5));
         check(3, "1,3", Ok(5));
         check(3, "1,2,4", Err("NODE_IPS of ovn-central is 10.0.0.1,10.0.0.2,10.0.0.4; it was"));
-        check(3, "3,2,1", Err("somebody else changed it"));
+        check(3, "3,2,1", Err("someone else changed it"));
         check(4, "1,2,3", Err("ovn-central has 4 replicas; it had 3"));
     }
 

@@ -78,7 +78,7 @@ impl RemoveCentralPod {
     fn is_where_it_should_be(&self, pod: &Pod) -> Result<(), ActivityError> {
         let Some(host) = host(pod).filter(|host| *host != self.address) else { return Ok(()) };
         let (name, node, address) = (pod.name(), &self.node, self.address);
-        let message = format!("pod {name} on {node} has the address {host} and not {address}: nothing was deleted; plan again");
+        let message = format!("pod {name} on {node} has the address {host}, not {address}: nothing was deleted; plan again");
         Err(ActivityError::permanent("wrong-host", message))
     }
 }

@@ -59,7 +59,7 @@ impl Activity for AwaitCentralRollout {
                 Ok(evidence) => return Ok(RolledOut { evidence }),
                 Err(Held { why, given_up: false }) if cx.now() < until => why,
                 Err(Held { why, .. }) => {
-                    let message = format!("ovn-central is not rolled out: {why}; look at its pods, then retry");
+                    let message = format!("ovn-central is not rolled out: {why}; check its pods, then retry");
                     return Err(ActivityError::transient("rollout-stuck", message));
                 }
             };

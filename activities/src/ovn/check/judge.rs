@@ -8,7 +8,8 @@ use super::super::look::{Look, address_of, is_labelled};
 use super::super::{Central, Database, Raft, Server, Standing, list};
 use super::{CentralReport, CheckCentral, Leaving, LeavingServer, version};
 use crate::ids::NodeName;
-use crate::views::{Conditions as _, Node, Status, View as _};
+use crate::parse::find_node;
+use crate::views::{Conditions as _, Node, Status, View};
 
 pub(super) fn judge(check: &CheckCentral, look: &Look) -> CentralReport {
     let mut report = CentralReport {
@@ -42,7 +43,7 @@ impl CentralReport {
     fn sets(&mut self, look: &Look, gone: Option<IpAddr>) {
         let central = &look.central;
         for node in look.nodes.iter().filter(|node| is_labelled(node) && address_of(node, &central.node_ips).is_none()) {
-            self.blockers.push(format!("node {} has the label kube-ovn/role=master and no address", node.name()));
+            self.blockers.push(format!("node {} has the label kube-ovn/role=master but no address", node.name()));
         }
         let staying = |mut addresses: BTreeSet<IpAddr>| {
             addresses.retain(|address| Some(*address) != gone);
@@ -53,22 +54,22 @@ impl CentralReport {
         let given = staying(given);
         for raft in central.databases.iter().filter(|raft| !is_known(raft)) {
             let why: Vec<String> = raft.troubles.iter().map(ToString::to_string).collect();
-            self.blockers.push(format!("the members of the {} database are not known: {}", raft.database, why.join("; ")));
+            self.blockers.push(format!("the members of the {} database are unknown: {}", raft.database, why.join("; ")));
         }
         let known = || central.databases.iter().filter(|raft| is_known(raft));
         let differ = known().any(|raft| staying(voters(raft)) != given) || labelled != given;
         if differ || twice {
             let help = by_address(look).map(|help| format!("; {help}")).unwrap_or_default();
             let sets = sets_side_by_side(central);
-            self.blockers.push(format!("the sets that name the members differ; bring them in line first{help}:\n{sets}"));
+            self.blockers.push(format!("the lists of members do not match; fix that first{help}:\n{sets}"));
         }
         if usize::try_from(central.replicas).ok() != Some(central.node_ips.len()) {
             let (replicas, given) = (central.replicas, central.node_ips.len());
             self.blockers
-                .push(format!("ovn-central has {replicas} replicas and {given} addresses in NODE_IPS; bring them in line first"));
+                .push(format!("ovn-central has {replicas} replicas but {given} addresses in NODE_IPS; make them match first"));
         }
         for database in Database::BOTH.into_iter().filter(|database| central.raft(*database).is_none()) {
-            self.blockers.push(format!("nothing is known of the {database} database"));
+            self.blockers.push(format!("the state of the {database} database is unknown"));
         }
     }
 
@@ -96,7 +97,7 @@ impl CentralReport {
         if !absent.is_empty() {
             let databases = if absent.len() == 1 { "database" } else { "databases" };
             let absent = absent.join(" and ");
-            let text = self.with_sets(format!("{who} is no member of the {absent} {databases}"));
+            let text = self.with_sets(format!("{who} is not a member of the {absent} {databases}"));
             self.blockers.push(text);
         }
         let mut servers = Vec::new();
@@ -119,13 +120,14 @@ impl CentralReport {
         }
         if gone && self.leaving.is_some() {
             self.warnings.push(format!(
-                "no node has the address {address} any more: its disk is left as it is; before that machine joins again, \
-                 /etc/origin/ovn on it must be moved aside"
+                "no node has the address {address} any more, so its disk is left as it is; move /etc/origin/ovn aside there \
+                 before that machine joins again"
             ));
         }
         if central.node_ips.first() == Some(&address) {
             self.warnings.push(format!(
-                "{address} is the first of NODE_IPS: the next address becomes the one that may found a cluster when no leader is reached"
+                "{address} is the first in NODE_IPS: the next address becomes the one that may create a new cluster when no \
+                 leader can be reached"
             ));
         }
     }
@@ -139,9 +141,9 @@ impl CentralReport {
     fn unknown(&self, name: &NodeName, look: &Look) -> String {
         let node = name.as_str().parse().ok().and_then(|address| named(address, look));
         if let Some(node) = node {
-            return format!("{name} is the address of node {}: name the node (--node {})", node.name(), node.name());
+            return format!("{name} is the address of node {}: use the node's name (--node {})", node.name(), node.name());
         }
-        self.with_sets(format!("node {name} does not exist"))
+        self.with_sets(format!("node {name} does not exist{}", meant(name, look)))
     }
 
     /// With the sets under it, if nothing before has shown them.
@@ -158,17 +160,18 @@ impl CentralReport {
             self.blockers.push(refusal.to_string());
         } else if left <= 2 {
             self.warnings.push(format!(
-                "{left} of the members of the {database} database are left: while each of them restarts, nothing can be written to it, \
-                 for 10 to 60 s each; existing traffic goes on"
+                "{left} members of the {database} database will be left: each time one of them restarts, nothing can be written \
+                 to it for 10 to 60 s; existing traffic is not affected"
             ));
         }
         match &server.standing {
             Standing::Leader => self.warnings.push(format!(
-                "{address} leads the {database} database: when it is out, nothing can be written until another is elected, up to {} ms",
+                "{address} leads the {database} database: once it is removed, nothing can be written until a new leader is \
+                 elected, up to {} ms",
                 raft.election_timer_ms.saturating_mul(2)
             )),
             Standing::Silent { .. } | Standing::Down { .. } => self.warnings.push(format!(
-                "{} in the {database} database {}; it is taken out by {}",
+                "{} in the {database} database {}; it is removed by {}",
                 server.label(),
                 server.standing,
                 server.id.map_or_else(|| format!("its raft address {}", server.raft_address), |id| format!("its id {id}")),
@@ -177,7 +180,7 @@ impl CentralReport {
         }
         if left == 1 {
             self.warnings.push(format!(
-                "one member is left of the {database} database: nothing of it survives the loss of that one's disk"
+                "only one member of the {database} database will be left: if its disk is lost, so is the database"
             ));
         }
     }
@@ -185,26 +188,26 @@ impl CentralReport {
     fn add(&mut self, name: &NodeName, check: &CheckCentral, look: &Look) {
         let central = &look.central;
         let Some(node) = look.nodes.iter().find(|node| node.name() == name.as_str()) else {
-            self.blockers.push(format!("node {name}, which shall join, does not exist"));
+            self.blockers.push(format!("node {name}, which should join, does not exist{}", meant(name, look)));
             return;
         };
         if node.says("Ready") != Status::True {
             let condition = node.condition("Ready").map(|ready| ready.explanation().to_owned());
             self.blockers.push(format!(
-                "node {name}, which shall join, is not ready: {}",
-                condition.unwrap_or_else(|| "its kubelet says nothing".to_owned())
+                "node {name}, which should join, is not ready: {}",
+                condition.unwrap_or_else(|| "its kubelet reports nothing".to_owned())
             ));
         }
         if node.spec.unschedulable {
-            self.warnings.push(format!("node {name}, which shall join, is cordoned"));
+            self.warnings.push(format!("node {name}, which should join, is cordoned"));
         }
         let Some(address) = address_of(node, &central.node_ips) else {
-            self.blockers.push(format!("node {name}, which shall join, has no address"));
+            self.blockers.push(format!("node {name}, which should join, has no address"));
             return;
         };
         if central.node_ips.first().is_some_and(|first| first.is_ipv4() != address.is_ipv4()) {
             self.blockers.push(format!(
-                "node {name}, which shall join, has {address}, of another family than {}",
+                "node {name}, which should join, has {address}, which is not of the same IP family as {}",
                 list(&central.node_ips)
             ));
         }
@@ -218,7 +221,7 @@ impl CentralReport {
                 match guard::allow(raft, Act::RestartAll) {
                     Err(refusal) => self.blockers.push(refusal.to_string()),
                     Ok(evidence) if evidence.stops_writes => self.warnings.push(format!(
-                        "the {} database has {} members: while each of them restarts, nothing can be written to it",
+                        "the {} database has {} members: each time one of them restarts, nothing can be written to it",
                         raft.database,
                         raft.voters().count()
                     )),
@@ -233,9 +236,9 @@ impl CentralReport {
         let name = node.name();
         for raft in &look.central.databases {
             if let Some(server) = raft.at(address) {
-                let is = if server.votes { "is a member already" } else { "is known as a server already" };
+                let is = if server.votes { "is already a member" } else { "is already known as a server" };
                 self.blockers.push(format!(
-                    "{name} ({address}), which shall join, {is} in the {} database, {}: take it out first (`windlass start \
+                    "{name} ({address}), which should join, {is} in the {} database, {}: remove it first (`windlass start \
                      ovn-central-remove --node {name}`)",
                     raft.database,
                     server.in_words()
@@ -243,12 +246,13 @@ impl CentralReport {
             }
         }
         if look.central.node_ips.contains(&address) {
-            self.blockers
-                .push(format!("{name} ({address}), which shall join, is in NODE_IPS already ({})", list(&look.central.node_ips)));
+            self.blockers.push(format!(
+                "{name} ({address}), which should join, is already in NODE_IPS ({})",
+                list(&look.central.node_ips)
+            ));
         }
         if is_labelled(node) {
-            self.blockers
-                .push(format!("{name}, which shall join, has the label kube-ovn/role=master already; take it off first"));
+            self.blockers.push(format!("{name}, which should join, already has the label kube-ovn/role=master; remove it first"));
         }
     }
 
@@ -256,20 +260,30 @@ impl CentralReport {
         let (remove, add) = (check.remove.is_some(), check.add.is_some());
         if remove && add && check.add_first {
             self.warnings.push(
-                "the new member joins before the old one leaves: never fewer than the members of today, and not the vendor's order".to_owned(),
+                "the new member joins before the old one is removed: the cluster never has fewer members than today, but this \
+                 is not the order that the vendor documents"
+                    .to_owned(),
             );
         } else if remove && add {
             self.warnings.push(
-                "the old member leaves before the new one joins, as the vendor has it: meanwhile one member fewer".to_owned(),
+                "the old member is removed first, as the vendor documents: the cluster runs with one member less until the new \
+                 one joins"
+                    .to_owned(),
             );
         } else if add && self.central.node_ips.len() % 2 == 1 {
             let after = self.central.node_ips.len() + 1;
-            self.warnings.push(format!("{after} members, an even number, survive no more losses than {}", after - 1));
+            self.warnings.push(format!("{after} members, an even number, survive no more failures than {}", after - 1));
         }
     }
 }
 
-/// Whether anybody tells who the members are.
+/// The node that was meant, where it has another spelling.
+fn meant(name: &NodeName, look: &Look) -> String {
+    let found = find_node(name.as_str(), look.nodes.iter().map(View::name));
+    found.map_or_else(|_| String::new(), |node| format!("; did you mean {node}?"))
+}
+
+/// Whether any server says who the members are.
 fn is_known(raft: &Raft) -> bool {
     raft.voters().next().is_some()
 }
@@ -292,7 +306,7 @@ fn set(addresses: &[IpAddr]) -> BTreeSet<IpAddr> {
 
 /// The sets that must be equal, one under the other and each address in a column of its own, for a person to see where they differ.
 fn sets_side_by_side(central: &Central) -> String {
-    let unknown = |raft: &Raft| if is_known(raft) { "" } else { " (not known)" };
+    let unknown = |raft: &Raft| if is_known(raft) { "" } else { " (unknown)" };
     let rafts = central.databases.iter().map(|raft| (format!("{} servers{}", raft.database, unknown(raft)), voters(raft)));
     let mut sets = vec![("NODE_IPS".to_owned(), set(&central.node_ips)), ("labelled nodes".to_owned(), labelled(central))];
     sets.extend(rafts);
@@ -327,7 +341,7 @@ fn by_address(look: &Look) -> Option<String> {
     let lost: Vec<IpAddr> = members.into_iter().filter(|member| named(*member, look).is_none()).collect();
     let first = lost.first()?;
     let (verb, names) = (if lost.len() == 1 { "has" } else { "have" }, list(&lost));
-    Some(format!("{names} {verb} no node any more: `windlass start ovn-central-remove --node {first}` takes such a member out"))
+    Some(format!("{names} {verb} no node any more: `windlass start ovn-central-remove --node {first}` removes such a member"))
 }
 
 fn distinct(lines: Vec<String>) -> Vec<String> {

@@ -16,21 +16,21 @@ pub(super) struct Verdict {
 pub(super) fn judge(version: Option<&Version>, image: &str, add_first: bool) -> Verdict {
     let Some(version) = version else {
         let text = format!(
-            "the image {image} does not tell Kube-OVN's version, and 1.15.9, 1.15.10, 1.16.0 and 1.16.1 delete databases after a member was taken out (kube-ovn#6363)"
+            "the image {image} does not show the version of Kube-OVN, and 1.15.9, 1.15.10, 1.16.0 and 1.16.1 delete databases \
+             after a member was removed (kube-ovn#6363)"
         );
         // Counting more servers than addresses is what these versions do wrong, too: in this order it is not left to trust.
         return if add_first {
-            let blocker = format!(
-                "{text}; a new member before the old one leaves is allowed only under a known version: leave out --add-first"
-            );
+            let blocker = format!("{text}; --add-first is only allowed with a known version: leave it out");
             Verdict { blocker: Some(blocker), ..Verdict::default() }
         } else {
-            Verdict { warning: Some(format!("{text}: make sure that it is none of them")), ..Verdict::default() }
+            Verdict { warning: Some(format!("{text}: make sure that it is not one of them")), ..Verdict::default() }
         };
     };
     if DELETING.contains(&(version.major, version.minor, version.patch)) {
         let text = format!(
-            "Kube-OVN {version} deletes the databases of its members when one was taken out (kube-ovn#6363); update to 1.15.11, 1.16.2 or later first"
+            "Kube-OVN {version} deletes the databases of its members after one was removed (kube-ovn#6363); update to 1.15.11, \
+             1.16.2 or later first"
         );
         return Verdict { blocker: Some(text), ..Verdict::default() };
     }

@@ -51,7 +51,7 @@ impl Activity for ListStalePods {
     type Output = Vec<OvsPod>;
 
     fn summary(&self) -> String {
-        format!("list the pods of {} that were started with other addresses", self.client.name)
+        format!("list the pods of {} that were started with old addresses", self.client.name)
     }
 
     fn assumed(&self) -> Option<Vec<OvsPod>> {
@@ -61,7 +61,7 @@ impl Activity for ListStalePods {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<OvsPod>, ActivityError> {
         let Some((_, _, pods)) = read(cx.world(), &self.client).await? else { return Ok(Vec::new()) };
         if !pods.unready.is_empty() {
-            cx.progress(format!("{}: what is on nodes that are not ready is left as it is{}", self.client.name, pods.left_out()));
+            cx.progress(format!("{}: pods on nodes that are not ready are left alone{}", self.client.name, pods.left_out()));
         }
         let look = Look { container: &self.client.container, addresses: &self.addresses, pods: &pods };
         let stale = pods.within_reach().filter(|pod| look.is_stale(pod));
@@ -154,7 +154,10 @@ impl RestartOvsPod {
     async fn wait(&self, cx: &ActivityContext<Cluster>, until: Timestamp, why: String) -> Result<(), ActivityError> {
         if cx.now() >= until {
             let (name, node, minutes) = (&self.client.name, &self.pod.node, LIMIT.as_secs() / 60);
-            let message = format!("the restart of {name} on {node} waits for {minutes} min: {why}; look at its pods, then retry");
+            let message = format!(
+                "the restart of {name} on {node} has been waiting for {minutes} min: {why}; check its pods, \
+                                   then retry"
+            );
             return Err(ActivityError::transient("restart-limit", message));
         }
         cx.progress(why);
@@ -178,14 +181,14 @@ fn decide(pod: &OvsPod, look: &Look<'_>, set: &DaemonSet) -> Next {
     let stays = |one: &&Pod| one.metadata.deletion_timestamp.is_none();
     if let Some(old) = pods.iter().find(|one| one.uid_text() == pod.uid) {
         if !stays(&old) {
-            return Next::Wait(format!("pod {} on {node} is ending", pod.name));
+            return Next::Wait(format!("pod {} on {node} is terminating", pod.name));
         }
         if unready.contains(node) {
             return Next::Wait(format!("node {node} is not ready: pod {} would not come back", pod.name));
         }
         return match disturbed(pod, look, set) {
             None => Next::Delete,
-            Some(why) => Next::Wait(format!("pod {} on {node} is left alone as long as {why}", pod.name)),
+            Some(why) => Next::Wait(format!("pod {} on {node} is left alone while {why}", pod.name)),
         };
     }
     if !ready.contains(node) && !unready.contains(node) {
@@ -194,7 +197,7 @@ fn decide(pod: &OvsPod, look: &Look<'_>, set: &DaemonSet) -> Next {
     let new = pods.iter().filter(here).find(stays);
     match new {
         Some(new) if new.is_ready() && !look.is_stale(new) => Next::Done,
-        Some(new) if look.is_stale(new) => Next::Wait(format!("pod {} on {node} has other addresses", new.name())),
+        Some(new) if look.is_stale(new) => Next::Wait(format!("pod {} on {node} still has old addresses", new.name())),
         Some(new) => Next::Wait(troubles(std::slice::from_ref(new)).join("; ")),
         None => Next::Wait(format!("{node} has no new pod yet")),
     }
@@ -204,7 +207,7 @@ fn decide(pod: &OvsPod, look: &Look<'_>, set: &DaemonSet) -> Next {
 fn disturbed(pod: &OvsPod, look: &Look<'_>, set: &DaemonSet) -> Option<String> {
     let others = || look.pods.within_reach().filter(|one| one.uid_text() != pod.uid);
     if let Some(ending) = others().find(|one| one.metadata.deletion_timestamp.is_some()) {
-        return Some(format!("pod {} is ending", ending.name()));
+        return Some(format!("pod {} is terminating", ending.name()));
     }
     if let Some(unready) = others().find(|one| !one.is_ready()) {
         return Some(troubles(std::slice::from_ref(unready)).join("; "));

@@ -77,7 +77,7 @@ impl Activity for AwaitClient {
                 return Ok(ClientRolledOut { evidence: format!("{why}{}", pods.left_out()), held_up: true });
             }
             if cx.now() >= until {
-                let message = format!("{why}; waited {} min; look at its pods, then retry", LIMIT.as_secs() / 60);
+                let message = format!("{why}; waited {} min; check its pods, then retry", LIMIT.as_secs() / 60);
                 return Err(ActivityError::transient("rollout-limit", message));
             }
             cx.progress(why);
@@ -113,7 +113,7 @@ impl Look<'_> {
         match found {
             Found::Deployment(deployment) => self.deployment(deployment),
             Found::DaemonSet(set) if set.spec.update_strategy.kind == "OnDelete" => {
-                let told = "it is told; its pods learn it when they are deleted".to_owned();
+                let told = "it is updated; its pods pick that up once they are deleted".to_owned();
                 if is_observed(set) { Ok(told) } else { Err("its change is not observed yet".to_owned()) }
             }
             Found::DaemonSet(set) => self.daemon_set(set),
@@ -123,7 +123,7 @@ impl Look<'_> {
     fn deployment(&self, deployment: &Deployment) -> Result<String, String> {
         let progress = of_deployment(deployment);
         if let Some(stale) = self.pods.within_reach().find(|pod| self.is_stale(pod)) {
-            return Err(self.waiting(&progress, &format!("pod {} has other addresses", stale.name())));
+            return Err(self.waiting(&progress, &format!("pod {} still has old addresses", stale.name())));
         }
         let status = &deployment.status;
         let replaced = deployment.generation() <= status.observed_generation
@@ -146,7 +146,7 @@ impl Look<'_> {
         }
         self.every_node_is_served(set)?;
         if let Some(stale) = self.pods.within_reach().find(|pod| self.is_stale(pod)) {
-            return Err(self.waiting(&progress, &format!("pod {} has other addresses", stale.name())));
+            return Err(self.waiting(&progress, &format!("pod {} still has old addresses", stale.name())));
         }
         if let Some(unready) = self.pods.within_reach().find(|pod| !pod.is_ready()) {
             return Err(self.waiting(&progress, &format!("pod {} is not ready", unready.name())));

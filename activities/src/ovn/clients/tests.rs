@@ -59,8 +59,8 @@ async fn whoever_is_told_is_listed_in_the_order_of_need() {
     let error = ListClients {}.run(attempt(&cluster).0).await.unwrap_err();
     assert_eq!(
         error.to_string(),
-        "where kube-ovn-cni is told that the databases are can't be read: OVN_DB_IPS of container main has \"ovn-db.example.com\", \
-         no address; look at it, then plan again"
+        "the database addresses of kube-ovn-cni can't be read: OVN_DB_IPS of container main has \"ovn-db.example.com\", which \
+         is not an address; check it, then plan again"
     );
 }
 
@@ -96,7 +96,7 @@ async fn what_somebody_else_told_is_not_overwritten() {
     let set = SetDatabaseAddresses { client: client(Workload::DaemonSet, "ovs-ovn", "1,2"), addresses: ips("1,2,3") };
     let error = set.run(attempt(&cluster).0).await.unwrap_err();
     assert_eq!((error.kind, error.code.as_str()), (FailureKind::Permanent, "changed-by-other"));
-    assert!(error.message.contains("at 10.0.0.1,10.0.0.9; it was 10.0.0.1,10.0.0.2"), "{error}");
+    assert!(error.message.contains("the database addresses 10.0.0.1,10.0.0.9; they were 10.0.0.1,10.0.0.2"), "{error}");
     assert!(server.writes().is_empty());
 }
 

@@ -94,6 +94,6 @@ impl Pods {
             return String::new();
         }
         let names: Vec<&str> = self.unready.iter().map(String::as_str).collect();
-        format!("; not waited for what is on {}, not ready", names.join(", "))
+        format!("; did not wait for pods on {}, which is not ready", names.join(", "))
     }
 }

@@ -94,8 +94,10 @@ impl MoveDirectoryAside {
         let central = permitted(cx, Act::MoveDirectory { address: self.address }).await?;
         let here = |pod: &&CentralPod| pod.node.as_ref() == Some(&self.node) || pod.address == Some(self.address);
         let Some(pod) = central.pods.iter().find(here) else { return Ok(()) };
-        let message =
-            format!("pod {} of ovn-central is on {} and may use {DIRECTORY}; wait for its end, then retry", pod.name, self.node);
+        let message = format!(
+            "pod {} of ovn-central is on {} and may use {DIRECTORY}; wait until it is gone, then retry",
+            pod.name, self.node
+        );
         Err(ActivityError::transient("central-pod-there", message))
     }
 
@@ -107,8 +109,8 @@ impl MoveDirectoryAside {
             Found::Moved => return Ok(DirectoryMoved { to, already: true }),
             Found::Both => {
                 let message = format!(
-                    "{DIRECTORY} and {PARENT}/{} are both on {}: something was put there after the move; see which is which, move \
-                     one away by hand, then retry",
+                    "{DIRECTORY} and {PARENT}/{} both exist on {}: something was created there after the move; find out which \
+                     is which, move one away by hand, then retry",
                     self.target(),
                     self.node
                 );
@@ -124,7 +126,7 @@ impl MoveDirectoryAside {
         if self.judge(&host.names("").await?) == Found::Moved {
             return Ok(DirectoryMoved { to, already: false });
         }
-        let message = format!("{from} was not moved: mv ended with {}: {}; mend that, then retry", ended.code, ended.in_words());
+        let message = format!("{from} was not moved: mv ended with {}: {}; fix that, then retry", ended.code, ended.in_words());
         Err(ActivityError::transient("not-moved", message))
     }
 

@@ -103,7 +103,7 @@ impl Place<'_> {
         match (access, node) {
             (_, Some(node)) if !node.internal_addresses().any(|address| address == self.address) => {
                 let has: Vec<String> = node.internal_addresses().map(|address| address.to_string()).collect();
-                Err(self.wrong(&format!("the cluster knows it at {}", has.join(", "))))
+                Err(self.wrong(&format!("the cluster has it at {}", has.join(", "))))
             }
             (HostAccess::Pod { .. }, None) => Err(self.wrong("the cluster has no such node")),
             // A node that has left the cluster may still be reached by its address, which it is asked for.
@@ -113,7 +113,7 @@ impl Place<'_> {
 
     /// Nothing may be done to a host that is not the one that is meant.
     pub(super) fn wrong(self, why: &str) -> ActivityError {
-        let message = format!("node {} is not the host at {}: {why}; nothing was touched; plan again", self.node, self.address);
+        let message = format!("node {} is not the host at {}: {why}; nothing was changed; plan again", self.node, self.address);
         ActivityError::permanent("wrong-host", message)
     }
 }

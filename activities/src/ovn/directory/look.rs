@@ -36,7 +36,7 @@ impl Activity for LookAtDirectory {
     type Output = DirectoryFound;
 
     fn summary(&self) -> String {
-        format!("look at {DIRECTORY} on {}", self.node)
+        format!("check {DIRECTORY} on {}", self.node)
     }
 
     fn requests(&self) -> Vec<String> {

@@ -69,7 +69,7 @@ impl<'a> HostPod<'a> {
         let pod = self.await_running().await?;
         let host = pod.status.host_ip.as_deref().unwrap_or("no address");
         if host.parse::<IpAddr>().ok() != Some(self.place.address) {
-            return Err(self.place.wrong(&format!("a pod on it says that its host is {host}")));
+            return Err(self.place.wrong(&format!("a pod on it reports that its host is {host}")));
         }
         Ok(())
     }
@@ -96,8 +96,10 @@ impl<'a> HostPod<'a> {
         let (run, step) = self.owner();
         match found {
             Some(pod) if pod.annotation(RUN) != Some(run.as_str()) || pod.annotation(STEP) != Some(step.as_str()) => {
-                let message =
-                    format!("pod {} in {NAMESPACE} is not this step's; see whose it is, delete it, then retry", self.name);
+                let message = format!(
+                    "pod {} in {NAMESPACE} was not created by this step; find out whose it is, delete it, then retry",
+                    self.name
+                );
                 Err(ActivityError::permanent("foreign-pod", message))
             }
             found => Ok(found),
@@ -138,7 +140,7 @@ impl<'a> HostPod<'a> {
         let until = self.cx.now().plus(END_LIMIT);
         while self.find().await?.is_some() {
             if self.cx.now() >= until {
-                let message = format!("pod {} in {NAMESPACE} is not gone yet; is {} alive?", self.name, self.place.node);
+                let message = format!("pod {} in {NAMESPACE} is not gone yet; is {} up?", self.name, self.place.node);
                 return Err(ActivityError::transient("host-pod-left", message));
             }
             self.cx.sleep(BETWEEN_LOOKS).await;
@@ -151,7 +153,7 @@ impl<'a> HostPod<'a> {
         loop {
             let found = self.find().await?;
             let pod = found.ok_or_else(|| {
-                ActivityError::transient("host-pod-gone", format!("pod {} was deleted by somebody else; retry", self.name))
+                ActivityError::transient("host-pod-gone", format!("pod {} was deleted by someone else; retry", self.name))
             })?;
             if pod.runs() {
                 return Ok(pod);
@@ -159,10 +161,8 @@ impl<'a> HostPod<'a> {
             let why = [&pod.status.message, &pod.status.reason].into_iter().flatten().next().cloned();
             let why = why.unwrap_or_else(|| troubles(std::slice::from_ref(&pod)).join("; "));
             if pod.has_ended() || self.cx.now() >= until {
-                let message = format!(
-                    "the pod that should reach the disk of {} does not run: {why}; mend that, then retry",
-                    self.place.node
-                );
+                let message =
+                    format!("the helper pod for the disk of {} does not start: {why}; fix that, then retry", self.place.node);
                 return Err(ActivityError::transient("host-pod-stuck", message));
             }
             self.cx.progress(format!("waiting for a pod on {}: {why}", self.place.node));

@@ -21,7 +21,7 @@ pub(super) async fn check(ssh: &Ssh<'_>, place: Place<'_>) -> Result<(), Activit
     }
     let own: Vec<String> = own.iter().map(ToString::to_string).collect();
     let own = if own.is_empty() { tail(&told.in_words()).to_owned() } else { own.join(", ") };
-    Err(place.wrong(&format!("asked for its addresses over ssh it says: {own}")))
+    Err(place.wrong(&format!("over ssh it reports these addresses: {own}")))
 }
 
 /// Every word that is an address, with or without the length of its network.

@@ -34,7 +34,7 @@ impl Activity for SweepHostPods {
     type Output = HostPodsSwept;
 
     fn summary(&self) -> String {
-        "make sure that no pod is left of those that reached disks".to_owned()
+        "check that no helper pod is left on the nodes".to_owned()
     }
 
     fn requests(&self) -> Vec<String> {
@@ -74,9 +74,9 @@ fn still_there(cx: &ActivityContext<Cluster>, pods: &[Pod], until: Timestamp) ->
     let Some(pod) = pods.first() else { return Ok(()) };
     let node = pod.spec.node_name.as_deref().unwrap_or("no node");
     if cx.now() < until {
-        cx.progress(format!("pod {} on {node} is ending", pod.name()));
+        cx.progress(format!("pod {} on {node} is terminating", pod.name()));
         return Ok(());
     }
-    let message = format!("pod {} in {NAMESPACE} is not gone yet; is {node} alive?", pod.name());
+    let message = format!("pod {} in {NAMESPACE} is not gone yet; is {node} up?", pod.name());
     Err(ActivityError::transient("host-pod-left", message))
 }

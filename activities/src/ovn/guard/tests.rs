@@ -110,22 +110,22 @@ fn a_refusal_says_all_that_stands_in_the_way() {
     use Is::{Following as F, Lagging, Leading as L, Silent};
     let refusal = |states: &[Is], act: Act| allow(&raft(states), act).unwrap_err().to_string();
     let check = |states: &[Is], act: Act, expect: &str| assert_eq!(refusal(states, act), expect);
-    let begin = "the quorum guard does not let us";
+    let begin = "it is not safe to";
     let id = "cluster af0d3812-a907-40a2-b06c-26573f91e464, term 5";
     check(
         &[L, Silent, F],
         Act::Kick { address: address(3) },
         &format!(
-            "{begin} take 172.18.0.5 out (northbound database): 172.18.0.4 (2222) does not answer: pod ovn-central-2: no answer within \
-             10 s; 1 of 2 members would be alive and caught up after it, and 2 are needed; seen: {id}: 172.18.0.3 (1111) leads, \
-             172.18.0.4 (2222) does not answer, 172.18.0.5 (3333) follows"
+            "{begin} remove 172.18.0.5 (northbound database): 172.18.0.4 (2222) does not answer: pod ovn-central-2: no answer \
+             within 10 s; 1 of 2 members would be alive and caught up afterwards, but 2 are needed; seen: {id}: 172.18.0.3 \
+             (1111) leads, 172.18.0.4 (2222) does not answer, 172.18.0.5 (3333) follows"
         ),
     );
     check(
         &[L],
         Act::Kick { address: address(1) },
         &format!(
-            "{begin} take 172.18.0.3 out (northbound database): it is the only member: it would leave its own cluster; seen: {id}: 172.18.0.3 (1111) leads"
+            "{begin} remove 172.18.0.3 (northbound database): it is the only member: it would leave its own cluster; seen: {id}: 172.18.0.3 (1111) leads"
         ),
     );
     check(
@@ -141,8 +141,8 @@ fn a_refusal_says_all_that_stands_in_the_way() {
         &[L, F, F],
         Act::Delete { address: address(2) },
         &format!(
-            "{begin} delete the pod at 172.18.0.4 (northbound database): 172.18.0.4 (2222) is a member: it must be taken out first; \
-             seen: {id}: 172.18.0.3 (1111) leads, 172.18.0.4 (2222) follows, 172.18.0.5 (3333) follows"
+            "{begin} delete the pod at 172.18.0.4 (northbound database): 172.18.0.4 (2222) is a member: it must be removed \
+             first; seen: {id}: 172.18.0.3 (1111) leads, 172.18.0.4 (2222) follows, 172.18.0.5 (3333) follows"
         ),
     );
 }

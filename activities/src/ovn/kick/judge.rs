@@ -31,7 +31,7 @@ pub(super) fn is_pinned(kick: &KickServer, server: &Server) -> bool {
 pub(super) fn judge(kick: &KickServer, raft: &Raft) -> Settled {
     let seen = raft.in_words();
     if raft.leader.is_none() {
-        return Settled::NotYet(format!("no server leads with a majority behind it; seen: {seen}"));
+        return Settled::NotYet(format!("no server leads with a majority; seen: {seen}"));
     }
     let under_way = raft.troubles.iter().find(|trouble| match trouble.kind {
         TroubleKind::Changing | TroubleKind::Busy => true,
@@ -43,12 +43,12 @@ pub(super) fn judge(kick: &KickServer, raft: &Raft) -> Settled {
     }
     let Some(target) = raft.voters().find(|server| is_pinned(kick, server)) else { return gone(kick, raft, &seen) };
     if target.standing == Standing::Leaving {
-        return Settled::NotYet(format!("{} is leaving by itself", target.label()));
+        return Settled::NotYet(format!("{} is leaving on its own", target.label()));
     }
     let unheard = raft.voters().find(|server| server.address != kick.address && !server.is_live());
     match unheard {
-        Some(unheard) => Settled::NotYet(format!("{} may have been told, and {}", unheard.label(), unheard.standing)),
-        None => Settled::Still(format!("{} is a member, and nothing is under way; seen: {seen}", target.label())),
+        Some(unheard) => Settled::NotYet(format!("{} may have received the request, and {}", unheard.label(), unheard.standing)),
+        None => Settled::Still(format!("{} is a member, and no change is in progress; seen: {seen}", target.label())),
     }
 }
 
@@ -60,7 +60,7 @@ fn gone(kick: &KickServer, raft: &Raft, seen: &str) -> Settled {
         None => String::new(),
     };
     let name = format!("{} ({})", kick.address, kick.short);
-    Settled::Gone(format!("{name} is no member any more{itself}; seen: {seen}"))
+    Settled::Gone(format!("{name} is no longer a member{itself}; seen: {seen}"))
 }
 
 /// How often in a row a server must be seen as a member: a request that was passed on may be on its way.

@@ -72,7 +72,7 @@ fn what_was_pinned_must_still_be_so() {
         &whole,
         permanent,
         "members-changed",
-        "the server at 172.18.0.5 was 99990000-0000-0000-0000-000000000000, and is 33330000",
+        "the server at 172.18.0.5 was 99990000-0000-0000-0000-000000000000 and is now 33330000",
     );
     // The first four digits are the same, and it is another server.
     let alike = Uuid::from_u128(id(3).as_u128() + 1);
@@ -116,7 +116,7 @@ fn a_server_that_left_by_itself_is_out() {
     let Ok(Next::Gone(evidence)) = kick(3, 3).decide(&look(&after(3))) else { panic!("an order") };
     assert_eq!(
         evidence,
-        "it was out before anything was sent: 172.18.0.5 (3333) is no member any more; seen: cluster \
+        "it was removed before anything was sent: 172.18.0.5 (3333) is no longer a member; seen: cluster \
          af0d3812-a907-40a2-b06c-26573f91e464, term 5: 172.18.0.3 (1111) leads, 172.18.0.4 (2222) follows"
     );
     // Somebody else's order is under way.
@@ -130,7 +130,7 @@ fn removing(member: u8) -> Change {
 }
 
 /// Seen to fail with a removal that is not agreed on taken for done, with a list of one follower passed over, with a member taken for
-/// still in while one that may have been told is silent, and with a new server at the address taken for the old one.
+/// still in while one that may have received the request is silent, and with a new server at the address taken for the old one.
 #[test]
 fn what_became_of_an_order_is_told_by_all() {
     let check = |raft: &Raft, expect: &str| {
@@ -145,10 +145,10 @@ fn what_became_of_an_order_is_told_by_all() {
         change(&mut answers);
         look(&answers)
     };
-    check(&look(&after(3)), "gone: 172.18.0.5 (3333) is no member any more; seen: ");
+    check(&look(&after(3)), "gone: 172.18.0.5 (3333) is no longer a member; seen: ");
     check(
         &with(after(3), &|all| edit(all, 1, |s| s.changes.push(removing(3)))),
-        "not yet: 3333 at tcp:[172.18.0.5]:6643 is being taken out",
+        "not yet: 3333 at tcp:[172.18.0.5]:6643 is being removed",
     );
     check(&with(after(3), &|all| edit(all, 1, |s| s.not_committed = 1)), "not yet: the leader has 1 entries");
     let late = |all: &mut Vec<Answer>| {
@@ -157,19 +157,30 @@ fn what_became_of_an_order_is_told_by_all() {
         edit(all, 2, |status| status.servers.push(listed.servers[2].clone()));
     };
     check(&with(after(3), &late), "not yet: 172.18.0.3 lists 1111");
-    check(&raft(&[Is::Leading, Is::Following, Is::Following]), "still: 172.18.0.5 (3333) is a member, and nothing is under way");
+    check(
+        &raft(&[Is::Leading, Is::Following, Is::Following]),
+        "still: 172.18.0.5 (3333) is a member, and no change is in progress",
+    );
     check(&raft(&[Is::Leading, Is::Following, Is::Silent]), "still: ");
-    check(&raft(&[Is::Leading, Is::Following, Is::Leaving]), "not yet: 172.18.0.5 (3333) asks to be taken out");
+    check(&raft(&[Is::Leading, Is::Following, Is::Leaving]), "not yet: 172.18.0.5 (3333) is asking to leave");
     check(&raft(&[Is::Following, Is::Following, Is::Following]), "not yet: no server leads");
     // One that hangs may have the order before it.
-    check(&raft(&[Is::Leading, Is::Silent, Is::Following]), "not yet: 172.18.0.4 (2222) may have been told, and does not answer");
+    check(
+        &raft(&[Is::Leading, Is::Silent, Is::Following]),
+        "not yet: 172.18.0.4 (2222) may have received the request, and does \
+                                                             not answer",
+    );
     // It came back under a new id, as a host does whose start script is left to itself.
     let mut answers = answers(&WHOLE);
     for member in 1..=3 {
         edit(&mut answers, member, |status| status.servers[2].id = short(7));
     }
     edit(&mut answers, 3, |status| status.server = id(7));
-    check(&look(&answers), "gone: 172.18.0.5 (3333) is no member any more, and another server has joined from its address, 7777");
+    check(
+        &look(&answers),
+        "gone: 172.18.0.5 (3333) is no longer a member, and another server has joined from its address, \
+                            7777",
+    );
 }
 
 /// Seen to fail with one look enough to say that nothing happened, and with looks before an election counted.
@@ -190,7 +201,7 @@ fn still_a_member_is_believed_after_some_looks_in_one_term() {
     let mut settling = Settling::begun(at(0));
     assert_eq!(settling.take(&kick, &unclear, at(79)), None);
     let Some(Settled::NotYet(text)) = settling.take(&kick, &unclear, at(80)) else { panic!("it waits on") };
-    assert!(text.starts_with("not settled after 80 s: 172.18.0.4 (2222) may have been told"), "{text}");
+    assert!(text.starts_with("not settled after 80 s: 172.18.0.4 (2222) may have received the request"), "{text}");
     assert!(matches!(Settling::begun(at(0)).take(&kick, &out, at(0)), Some(Settled::Gone(_))));
     let mut settling = Settling::begun(at(0));
     assert_eq!(settling.miss("unreachable".to_owned(), at(59)), None);

@@ -36,13 +36,13 @@ fn members_agree_or_it_is_said_why_not() {
     check(
         &wait(3),
         &[L, F, Cut],
-        "not yet: 172.18.0.5 is in term 6, the leader in 5; 172.18.0.5 (3333) says that it has lost touch",
+        "not yet: 172.18.0.5 is in term 6, the leader in 5; 172.18.0.5 (3333) reports that it has lost its connection",
     );
-    check(&wait(3), &[F, F, F], "not yet: nobody leads");
+    check(&wait(3), &[F, F, F], "not yet: there is no leader");
     check(
         &wait(3),
         &[L, F, Is::Foreign],
-        "failed: pod ovn-central-3 at 172.18.0.5 belongs to another cluster, bbbb3812-a907-40a2-b06c-26573f91e464: it founded one of \
+        "failed: pod ovn-central-3 at 172.18.0.5 belongs to another cluster, bbbb3812-a907-40a2-b06c-26573f91e464: it created \
          its own, and the northbound database is cluster af0d3812-a907-40a2-b06c-26573f91e464. Clients",
     );
     let mut two = answers(&[L, F]);
@@ -65,12 +65,15 @@ fn a_row_of_looks_decides() {
         let Verdict::NotYet(text) = verdict else { panic!("{verdict:?}") };
         text
     };
-    assert!(says(watch.take(&wait(3), &whole, at(0))).starts_with("the members agree, to be seen once more"));
-    assert!(says(watch.take(&wait(3), &leaderless, at(100))).starts_with("nobody leads"));
-    assert!(says(watch.take(&wait(3), &leaderless, at(110))).starts_with("nobody leads"));
+    assert!(says(watch.take(&wait(3), &whole, at(0))).starts_with("the members agree, checking once more"));
+    assert!(says(watch.take(&wait(3), &leaderless, at(100))).starts_with("there is no leader"));
+    assert!(says(watch.take(&wait(3), &leaderless, at(110))).starts_with("there is no leader"));
     let long = says(watch.take(&wait(3), &leaderless, at(111)));
-    assert!(long.starts_with("nobody has led the northbound database for 11 s, more than 2 election timers (5000 ms)"), "{long}");
-    assert!(says(watch.take(&wait(3), &whole, at(112))).starts_with("the members agree, to be seen once more"));
+    assert!(
+        long.starts_with("the northbound database has had no leader for 11 s, more than 2 election timers (5000 ms)"),
+        "{long}"
+    );
+    assert!(says(watch.take(&wait(3), &whole, at(112))).starts_with("the members agree, checking once more"));
     assert!(matches!(watch.take(&wait(3), &whole, at(114)), Verdict::Met(_)));
-    assert!(says(watch.take(&wait(3), &leaderless, at(116))).starts_with("nobody leads"));
+    assert!(says(watch.take(&wait(3), &leaderless, at(116))).starts_with("there is no leader"));
 }

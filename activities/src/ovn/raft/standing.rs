@@ -20,8 +20,8 @@ impl<'a> Views<'a> {
             Membership::Joining { .. } => Standing::Joining,
             Membership::Leaving => Standing::Leaving,
             Membership::Left => Standing::Left,
-            Membership::Failed => down("says that it has failed"),
-            Membership::Disconnected => down("says that it has lost touch with the cluster"),
+            Membership::Failed => down("reports that it has failed"),
+            Membership::Disconnected => down("reports that it has lost its connection to the cluster"),
         }
     }
 
@@ -32,8 +32,8 @@ impl<'a> Views<'a> {
             (Membership::Joining { .. }, _) => Standing::Joining,
             (Membership::Left, _) => Standing::Left,
             (Membership::Leaving, _) => Standing::Leaving,
-            (Membership::Failed, _) => down("says that it has failed"),
-            (Membership::Member | Membership::Disconnected, _) => down("takes itself for a member and is not listed"),
+            (Membership::Failed, _) => down("reports that it has failed"),
+            (Membership::Member | Membership::Disconnected, _) => down("considers itself a member but is not listed"),
         }
     }
 
@@ -58,7 +58,7 @@ fn member(leader: Option<View<'_>>, listed: &status::Server, view: &View<'_>) ->
     if !view.follows(&leader) {
         return match (&view.status.role, &view.status.leader) {
             (Role::Candidate, _) | (Role::Follower, Who::Unknown) => Standing::Candidate,
-            (Role::Leader, _) => down(&format!("says that it leads, in term {}", view.status.term)),
+            (Role::Leader, _) => down(&format!("claims to lead in term {}", view.status.term)),
             (Role::Follower, other) => down(&format!("follows {}, in term {}", who(other), view.status.term)),
         };
     }
@@ -75,7 +75,7 @@ fn member(leader: Option<View<'_>>, listed: &status::Server, view: &View<'_>) ->
 
 fn without_leader(view: &View<'_>) -> Standing {
     match (&view.status.role, &view.status.leader) {
-        (Role::Leader, _) => down(&format!("says that it leads, in term {}, and too few follow it", view.status.term)),
+        (Role::Leader, _) => down(&format!("claims to lead in term {}, but too few follow it", view.status.term)),
         (Role::Follower, Who::Other(_)) => Standing::Follower,
         (Role::Follower, Who::Oneself | Who::Unknown) | (Role::Candidate, _) => Standing::Candidate,
     }
@@ -88,7 +88,7 @@ fn down(says: &str) -> Standing {
 fn who(who: &Who) -> &str {
     match who {
         Who::Oneself => "itself",
-        Who::Unknown => "nobody",
+        Who::Unknown => "no one",
         Who::Other(short) => short,
     }
 }

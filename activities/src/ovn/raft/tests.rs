@@ -50,21 +50,17 @@ fn everything_that_is_not_as_it_should_be_is_told() {
     );
     check(
         &|answers| answers[2].said = Said::NotServed,
-        &[
-            "172.18.0.5 (3333) does not answer: pod ovn-central-3: it does not serve the database: it was taken out, or can't read its file",
-        ],
+        &["172.18.0.5 (3333) does not answer: pod ovn-central-3: it does not serve the database: it was removed, or can't \
+             read its file"],
     );
-    check(&of(3, &|s| s.membership = Membership::Failed), &["172.18.0.5 (3333) says that it has failed"]);
-    check(&of(3, &|s| s.membership = Membership::Leaving), &["172.18.0.5 (3333) asks to be taken out"]);
-    check(&of(3, &|s| s.leader = Who::Unknown), &["172.18.0.5 (3333) seeks a leader"]);
+    check(&of(3, &|s| s.membership = Membership::Failed), &["172.18.0.5 (3333) reports that it has failed"]);
+    check(&of(3, &|s| s.membership = Membership::Leaving), &["172.18.0.5 (3333) is asking to leave"]);
+    check(&of(3, &|s| s.leader = Who::Unknown), &["172.18.0.5 (3333) is looking for a leader"]);
     check(&of(3, &|s| s.term = 4), &["172.18.0.5 (3333) follows 1111, in term 4"]);
     check(&of(3, &|s| s.term = 6), &["172.18.0.5 is in term 6, the leader in 5", "172.18.0.5 (3333) follows 1111, in term 6"]);
     check(
         &of(3, &|s| (s.role, s.leader) = (Role::Leader, Who::Oneself)),
-        &[
-            "172.18.0.5 says that it leads, in term 5; 1 of 3 members are seen to follow it",
-            "172.18.0.5 (3333) says that it leads, in term 5",
-        ],
+        &["172.18.0.5 claims to lead in term 5, but only 1 of 3 members follow it", "172.18.0.5 (3333) claims to lead in term 5"],
     );
 }
 
@@ -91,15 +87,15 @@ fn what_only_two_of_them_know_is_told() {
     check(&of(3, &|s| s.not_applied = 101), &["172.18.0.5 has 101 entries that are not in its database yet"]);
     check(
         &of(3, &|s| s.connections.retain(|link| link.server != "2222")),
-        &["172.18.0.5 (3333) has no connection with 172.18.0.4 (2222)"],
+        &["172.18.0.5 (3333) has no connection to 172.18.0.4 (2222)"],
     );
     check(
         &of(3, &|s| s.connections.iter_mut().for_each(|link| link.up = link.server != "1111")),
-        &["172.18.0.5 (3333) has no connection with 172.18.0.3 (1111)"],
+        &["172.18.0.5 (3333) has no connection to 172.18.0.3 (1111)"],
     );
     check(
         &of(1, &|s| s.servers[2].phase = Some(Phase::Removing)),
-        &["3333 at tcp:[172.18.0.5]:6643 is being taken out (says 172.18.0.3)"],
+        &["3333 at tcp:[172.18.0.5]:6643 is being removed (says 172.18.0.3)"],
     );
     check(
         &of(1, &|s| s.election_timer_next = Some(Duration::from_secs(9))),
@@ -110,7 +106,7 @@ fn what_only_two_of_them_know_is_told() {
             let Said::Status(_, storage) = &mut answers[2].said else { panic!("it says nothing") };
             "status: inconsistent".clone_into(storage);
         },
-        &["the storage of 172.18.0.5 is not well: \"status: inconsistent\""],
+        &["the storage of 172.18.0.5 reports problems: \"status: inconsistent\""],
     );
     check(
         &|answers| answers[2].address = Some(address(7)),
@@ -131,8 +127,8 @@ fn a_server_that_is_coming_in_or_going_out_is_a_change() {
         answers.push(joiner);
     });
     let expect = [
-        "4444 at tcp:[172.18.0.6]:6643 is being sent the log (says 172.18.0.3)",
-        "172.18.0.6 (4444) is no member and asks to be taken in",
+        "4444 at tcp:[172.18.0.6]:6643 is receiving the log (says 172.18.0.3)",
+        "172.18.0.6 (4444) is not a member and is asking to join",
     ];
     assert_eq!(troubles, expect);
     assert_eq!((raft.voters().count(), raft.at(address(4)).unwrap().votes), (3, false));
@@ -144,7 +140,8 @@ fn another_cluster_is_told_from_the_right_one() {
     let of = |states: &[Is], known: Option<Uuid>| Raft::of_cluster(Database::Northbound, known, &answers(states));
     let foreign = of(&[Is::Leading, Is::Following, Is::Foreign], None);
     assert_eq!((foreign.cluster, foreign.leader), (Some(CLUSTER), Some(address(1))));
-    let text = "pod ovn-central-3 at 172.18.0.5 belongs to another cluster, bbbb3812-a907-40a2-b06c-26573f91e464: it founded one of its own";
+    let text = "pod ovn-central-3 at 172.18.0.5 belongs to another cluster, bbbb3812-a907-40a2-b06c-26573f91e464: it created \
+                its own";
     assert_eq!(foreign.troubles[0], Trouble { kind: TroubleKind::Foreign, concerns: vec![address(3)], text: text.to_owned() });
     // Two against two: only who knows the right one can tell.
     let even = of(&[Is::Leading, Is::Foreign], None);
@@ -208,11 +205,11 @@ fn captures_of_real_servers_are_brought_together() {
     assert_eq!(words, format!("{id}, term 1: 127.0.0.11 (e222) leads, 127.0.0.12 (aa4b) follows, {silent}"));
     assert_eq!(troubles, [third]);
     let (words, troubles) = told(&[include_str!("../captures/leader-lost-quorum.txt")]);
-    let lost = "127.0.0.11 (e222) says that it has lost touch with the cluster";
+    let lost = "127.0.0.11 (e222) reports that it has lost its connection to the cluster";
     let other = "127.0.0.12 (aa4b) does not answer: no pod of ovn-central is at tcp:127.0.0.12:6643";
     assert_eq!(words, format!("{id}, term 3: {lost}, 127.0.0.12 (aa4b) does not answer"));
-    let removing = "aa4b at tcp:127.0.0.12:6643 is being taken out (says 127.0.0.11)";
-    assert_eq!(troubles, ["nobody leads (127.0.0.11 in term 3)", removing, lost, other]);
+    let removing = "aa4b at tcp:127.0.0.12:6643 is being removed (says 127.0.0.11)";
+    assert_eq!(troubles, ["there is no leader (127.0.0.11 in term 3)", removing, lost, other]);
 }
 
 #[test]

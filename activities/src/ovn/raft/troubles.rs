@@ -31,15 +31,14 @@ impl<'a> Views<'a> {
         if cluster.is_none() {
             let ids: BTreeSet<_> = self.foreign.iter().filter_map(|view| view.status.cluster).collect();
             let text = match ids.len() {
-                0 => format!("no server of the {database} database tells a cluster id"),
-                _ => format!("the servers of the {database} database tell different cluster ids, none more often than another"),
+                0 => format!("no server of the {database} database reports a cluster ID"),
+                _ => format!("the servers of the {database} database report different cluster IDs, none of them in the majority"),
             };
             raft.trouble(TroubleKind::Foreign, [], text);
         }
         for view in &self.foreign {
             let id = view.status.cluster.map(|id| id.to_string()).unwrap_or_default();
-            let text =
-                format!("pod {} at {} belongs to another cluster, {id}: it founded one of its own", view.pod, view.address);
+            let text = format!("pod {} at {} belongs to another cluster, {id}: it created its own", view.pod, view.address);
             raft.trouble(TroubleKind::Foreign, [view.address], text);
         }
     }
@@ -50,7 +49,7 @@ impl<'a> Views<'a> {
             claims = true;
             let (of, followed) = (view.status.servers.len(), self.followers(view));
             let text = format!(
-                "{} says that it leads, in term {}; {followed} of {of} members are seen to follow it",
+                "{} claims to lead in term {}, but only {followed} of {of} members follow it",
                 view.address, view.status.term
             );
             raft.amiss(leader.map(|_| view.address), text);
@@ -60,7 +59,7 @@ impl<'a> Views<'a> {
                 let terms: Vec<String> =
                     self.own.iter().map(|view| format!("{} in term {}", view.address, view.status.term)).collect();
                 let terms = if terms.is_empty() { String::new() } else { format!(" ({})", terms.join(", ")) };
-                raft.amiss([], format!("nobody leads{terms}"));
+                raft.amiss([], format!("there is no leader{terms}"));
             }
             None => {}
             Some(leader) => {
@@ -81,7 +80,7 @@ impl<'a> Views<'a> {
             .map(|server| {
                 let moves = matches!(server.standing, Standing::Joining | Standing::Leaving);
                 let kind = if moves { TroubleKind::Changing } else { TroubleKind::Amiss };
-                (server.address, format!("{} is no member and {}", server.label(), server.standing), kind)
+                (server.address, format!("{} is not a member and {}", server.label(), server.standing), kind)
             })
             .collect();
         for (address, text, kind) in strangers {
@@ -115,7 +114,7 @@ impl<'a> Views<'a> {
             for to in live.iter().filter(|to| to.raft_address != from.raft_address) {
                 let up = view.status.connections.iter().any(|link| link.up && is_prefix(&link.server, &to.short));
                 if !up {
-                    let text = format!("{} has no connection with {}", from.label(), to.label());
+                    let text = format!("{} has no connection to {}", from.label(), to.label());
                     raft.amiss([from.address, to.address], text);
                 }
             }
@@ -125,7 +124,10 @@ impl<'a> Views<'a> {
     fn storage(&self, raft: &mut Raft) {
         for view in &self.own {
             if view.storage.trim() != STORED {
-                raft.amiss([view.address], format!("the storage of {} is not well: {:?}", view.address, view.storage.trim()));
+                raft.amiss(
+                    [view.address],
+                    format!("the storage of {} reports problems: {:?}", view.address, view.storage.trim()),
+                );
             }
             if let Some(node) = view.node.filter(|node| *node != view.address) {
                 let text = format!(
@@ -154,10 +156,10 @@ fn list<'a>(view: &View<'a>) -> BTreeSet<(&'a str, &'a str)> {
 
 fn changes(own: &[View<'_>], raft: &mut Raft) {
     let said = |phase: Phase| match phase {
-        Phase::CatchUp => "is being sent the log",
-        Phase::CaughtUp => "has the log and waits to be taken in",
-        Phase::Committing => "is being taken in",
-        Phase::Removing => "is being taken out",
+        Phase::CatchUp => "is receiving the log",
+        Phase::CaughtUp => "has the log and is waiting to join",
+        Phase::Committing => "is joining",
+        Phase::Removing => "is being removed",
     };
     for view in own {
         let listed = view.status.servers.iter().filter_map(|server| Some((&server.id, &server.address, server.phase?)));

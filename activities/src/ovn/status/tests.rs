@@ -158,9 +158,9 @@ fn anything_else_is_refused_by_name() {
     };
     check("Role: leader", "Role: king", "line 7 of the raft status: \"king\" is not a role");
     check("Term: 1", "Term: -1", "line 8 of the raft status: \"-1\" is not a number");
-    check("Term: 1\n", "", "the raft status does not say \"Term:\"");
-    check("Vote: self", "Vote: self\nVote: self", "the raft status says \"Vote:\" twice");
-    check("Vote: self", "Mood: calm", "line 10 of the raft status is not known: \"Mood: calm\"");
+    check("Term: 1\n", "", "the raft status does not have \"Term:\"");
+    check("Vote: self", "Vote: self\nVote: self", "the raft status has \"Vote:\" twice");
+    check("Vote: self", "Mood: calm", "line 10 of the raft status is not understood: \"Mood: calm\"");
     check(
         "next_index=5 match_index=4",
         "next_index=5",

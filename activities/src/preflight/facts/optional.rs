@@ -39,7 +39,7 @@ impl Facts {
     ) -> Result<(), ActivityError> {
         let cluster = cx.world();
         let all = Query::default();
-        say("what ties pods to nodes");
+        say("volumes and virtual machines");
         self.volumes = listed(cx, &all).await?;
         self.virtual_machines = listed(cx, &all).await?;
         say("the platform and etcd");
@@ -60,7 +60,7 @@ impl Facts {
         self.webhooks = Look::of(webhooks(cx).await)?;
         self.services = listed(cx, &all).await?;
         self.replicas = Look::of(replicas(cx).await)?;
-        say("what this login may do");
+        say("the permissions of this login");
         let mut asked = plan.asked_permissions();
         if !self.node_health_checks.all().is_empty() {
             asked.extend(rbac::needed_by(PauseNodeHealthCheck::NAME.as_str()).into_iter().flatten());

@@ -35,13 +35,13 @@ fn the_catalogue_is_in_the_order_of_its_numbers_and_ids_are_unique() {
 }
 
 #[test]
-fn what_could_not_be_read_is_a_warning_with_the_permission() {
+fn what_could_not_be_read_is_not_checked_and_names_the_permission() {
     let no = || "permission missing: list things".to_owned();
     let check = |id: &str, what: &str, edit: fn(&mut Facts, String)| {
-        look(id, |facts, _| edit(facts, no()), &format!("warn: {what} could not be read: {}", no()));
+        look(id, |facts, _| edit(facts, no()), &format!("not checked: {what} could not be read: {}", no()));
     };
     check("platform", "the network", |facts, why| facts.network = Look::Unreadable(why));
-    check("access", "what this login may do", |facts, why| facts.denied = Look::Unreadable(why));
+    check("access", "the permissions of this login", |facts, why| facts.denied = Look::Unreadable(why));
     check("rendered-configs", "rendered configurations", |facts, why| facts.unrendered = Look::Unreadable(why));
     check("etcd", "the operator of etcd", |facts, why| facts.etcd = Look::Unreadable(why));
     check("etcd", "the members of etcd", |facts, why| facts.etcd_endpoints = Look::Unreadable(why));
@@ -59,23 +59,23 @@ fn what_could_not_be_read_is_a_warning_with_the_permission() {
 
 #[test]
 fn p01_the_way_must_fit_the_cluster() {
-    look("platform", |_, _| (), "pass: 4.16, then 4.17 and 4.18");
+    look("platform", |_, _| (), "pass: 4.16 → 4.17 → 4.18");
     look(
         "platform",
         |facts, _| facts.platform = seen(json!({"status": {"platformStatus": {"type": "AWS"}}})),
-        "pass: 4.16 on AWS, then 4.17 and 4.18",
+        "pass: 4.16 → 4.17 → 4.18 on AWS",
     );
-    look("platform", |_, plan| plan.hops = vec!["4.16".parse().unwrap()], "pass: 4.16, then 4.16");
+    look("platform", |_, plan| plan.hops = vec!["4.16".parse().unwrap()], "pass: a patch release of 4.16");
     look("platform", |_, plan| plan.hops = vec!["4.18".parse().unwrap()], "block: 4.18 does not follow 4.16");
     look(
         "platform",
         |facts, _| facts.platform = seen(json!({"status": {"controlPlaneTopology": "External"}})),
-        "block: the control plane is hosted elsewhere: it is updated there",
+        "block: the control plane is hosted outside this cluster: update it there",
     );
     look(
         "platform",
         |facts, _| facts.network = seen(json!({"status": {"networkType": "OpenShiftSDN"}})),
-        "block: the network plugin OpenShiftSDN is gone in 4.17: migrate to OVNKubernetes first",
+        "block: network plugin OpenShiftSDN is removed in 4.17: migrate to OVNKubernetes first",
     );
 }
 
@@ -92,11 +92,11 @@ fn p02_a_missing_permission_is_named() {
 
 #[test]
 fn p06_rendered_configurations() {
-    look("rendered-configs", |_, _| (), "pass: all that are named exist");
+    look("rendered-configs", |_, _| (), "pass: all that are in use exist");
     look(
         "rendered-configs",
         |facts, _| facts.unrendered = seen(json!(["rendered-worker-r0"])),
-        "block: rendered-worker-r0 does not exist and worker-0, worker-1 names it",
+        "block: rendered-worker-r0 does not exist but is used by worker-0, worker-1",
     );
     let custom = |hash: &str, source: &str| {
         let name = format!("rendered-canary-{hash}");
@@ -108,12 +108,13 @@ fn p06_rendered_configurations() {
                 .push(of(json!({"metadata": {"name": "canary"}, "spec": {"configuration": {"name": name, "source": source}}})));
         }
     };
-    look("rendered-configs", custom("r0", "00-worker"), "pass: all that are named exist");
-    look("rendered-configs", custom("r1", "50-canary"), "pass: all that are named exist");
+    look("rendered-configs", custom("r0", "00-worker"), "pass: all that are in use exist");
+    look("rendered-configs", custom("r1", "50-canary"), "pass: all that are in use exist");
     look(
         "rendered-configs",
         custom("r1", "00-worker"),
-        "warn: pool canary is made of the same as worker and renders differently: a node that moves between them reboots",
+        "warn: pool canary has the same machine configs as worker but renders differently: a node that moves between them \
+         reboots",
     );
 }
 
@@ -123,18 +124,18 @@ fn p07_nodes_that_do_not_fit() {
     look(
         "nodes",
         |facts, _| facts.nodes[4].status.node_info.kubelet_version = "v1.28.9".to_owned(),
-        "block: node worker-1 runs kubelet 1.28, 4.18 goes along with 1.29 at the least",
+        "block: node worker-1 runs kubelet 1.28, but 4.18 needs at least 1.29",
     );
     look(
         "nodes",
         |facts, _| facts.nodes[4].status.node_info.os_image = "Red Hat Enterprise Linux 8.10 (Ootpa)".to_owned(),
-        "warn: node worker-1 runs Red Hat Enterprise Linux 8.10 (Ootpa): it is updated with the vendor's playbook, after its \
-         pool is let go",
+        "warn: node worker-1 runs Red Hat Enterprise Linux 8.10 (Ootpa): update it with the vendor's playbook after its pool is \
+         unpaused",
     );
     look(
         "nodes",
         |facts, _| facts.nodes[4].status.node_info.os_image = "Red Hat Enterprise Linux CoreOS 416.94".to_owned(),
-        "pass: 5 nodes ready and settled",
+        "pass: 5 nodes ready, none being configured",
     );
     look(
         "nodes",
@@ -144,7 +145,7 @@ fn p07_nodes_that_do_not_fit() {
             node.metadata.annotations = None;
             node.status.node_info.kubelet_version = "v1.28.9".to_owned();
         },
-        "pass: 5 nodes ready and settled",
+        "pass: 5 nodes ready, none being configured",
     );
     let pool = |name: &str| {
         of(json!({"metadata": {"name": name}, "spec": {"nodeSelector": {"matchLabels": {"node-role.kubernetes.io/worker": ""}}}}))
@@ -186,13 +187,18 @@ fn p10_p11_room_and_what_is_lost() {
     look(
         "capacity",
         crowded("8"),
-        "pass: pool master: the pods of 1 of 3 nodes find room on the others; pool worker: the pods of 1 of 2 nodes find room on the others",
+        "pass: pool master: with 1 of 3 nodes down, all pods have room on the others; pool worker: with 1 of 2 nodes down, all \
+         pods have room on the others",
     );
-    look("capacity", crowded("4"), "warn: pool worker: with 1 of 2 nodes away 1 pods find no room: shop/b");
+    look(
+        "capacity",
+        crowded("4"),
+        "warn: pool worker: with 1 of 2 nodes down, these pods have no room on the others (1): shop/b",
+    );
     look(
         "evictable",
         |facts, _| facts.pods = vec![pod("job", "worker-0", json!(null))],
-        "warn: shop/job on worker-0: nothing makes it anew: it is lost",
+        "warn: shop/job on worker-0: has no controller to recreate it: it is lost",
     );
     let launcher = json!([{"apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance", "name": "db", "uid": "u"}]);
     look(
@@ -202,7 +208,7 @@ fn p10_p11_room_and_what_is_lost() {
             facts.virtual_machines = seen(json!([{"metadata": {"name": "db", "namespace": "shop"},
                 "spec": {"evictionStrategy": "LiveMigrate"}, "status": {"conditions": [{"type": "LiveMigratable", "status": "False"}]}}]));
         },
-        "block: shop/launcher on worker-0: is a virtual machine that can't be moved",
+        "block: shop/launcher on worker-0: is a virtual machine that can't be live-migrated",
     );
 }
 
@@ -213,17 +219,18 @@ fn p12_etcd() {
         let data: std::collections::BTreeMap<String, String> = (0..count).map(|n| (n.to_string(), String::new())).collect();
         seen(json!({"data": data}))
     };
-    let unknown = "take a backup with cluster-backup.sh and copy it away: the cluster does not tell whether there is one";
-    look("etcd", |facts, _| facts.etcd_endpoints = members(3), &format!("pass: 3 voting members; {unknown}"));
+    look("etcd", |facts, _| facts.etcd_endpoints = members(3), "pass: etcd has 3 voting members");
+    look("etcd", |_, _| (), "not checked: the cluster lists no members of etcd");
+    look("backup", |_, _| (), "warn: no etcd backup is known: the cluster keeps no record of backups");
     look(
         "etcd",
         |facts, _| facts.etcd_endpoints = members(2),
-        "block: 2 voting members for 3 control-plane nodes: one reboot loses the quorum",
+        "block: etcd has 2 voting members for 3 control-plane nodes: one reboot loses the quorum",
     );
     look(
         "etcd",
         |facts, _| facts.etcd_endpoints = members(4),
-        "warn: 4 voting members: an even number survives no more than one less",
+        "warn: etcd has 4 voting members: an even number tolerates no more failures than one less",
     );
     look(
         "etcd",
@@ -232,7 +239,7 @@ fn p12_etcd() {
                 json!({"status": {"conditions": [{"type": "EtcdMembersAvailable", "status": "False", "message": "2 of 3 members are available"}]}}),
             );
         },
-        "block: EtcdMembersAvailable is not as it should be: 2 of 3 members are available",
+        "block: etcd reports EtcdMembersAvailable=False: 2 of 3 members are available",
     );
 }
 
@@ -243,11 +250,16 @@ fn p13_a_signer_that_is_renewed_in_place_is_no_deadline() {
         signer.metadata.name = Some("csr-signer-signer".to_owned());
         move |facts: &mut Facts, _: &mut Preflight| facts.signers = vec![signer]
     };
-    look("certificates", renewed("2026-03-15T12:00:00Z"), "pass: the first ends in 14 days, the pause may last 14 days");
+    look(
+        "certificates",
+        renewed("2026-03-15T12:00:00Z"),
+        "pass: the first one expires in 14 days; pools may stay paused for 14 \
+                                                           days",
+    );
     look(
         "certificates",
         renewed("2026-03-04T12:00:00Z"),
-        "warn: signer csr-signer-signer ends in 3 days, on 2026-03-04; it should have been renewed long ago",
+        "warn: signer csr-signer-signer expires in 3 days, on 2026-03-04; it should have been renewed long ago",
     );
 }
 
@@ -264,17 +276,22 @@ fn p15_installed_operators_go_along_or_not() {
             ]));
         }
     };
-    look("installed-operators", operator(json!("4.18")), "pass: logs/logging.v5 goes up to 4.18");
+    look("installed-operators", operator(json!("4.18")), "pass: logs/logging.v5 supports up to 4.18");
     look(
         "installed-operators",
         operator(json!("4.17")),
-        "warn: logs/logging.v5 goes up to 4.17: update it before the hop to 4.18",
+        "warn: logs/logging.v5 supports up to 4.17: update it before the cluster goes to 4.18",
     );
-    look("installed-operators", operator(json!("4.16.3")), "block: logs/logging.v5 goes up to 4.16, the first hop is 4.17");
+    look(
+        "installed-operators",
+        operator(json!("4.16.3")),
+        "block: logs/logging.v5 supports up to 4.16, but the first update \
+                                                            goes to 4.17",
+    );
     // A number keeps its last digit.
     let number = r#"[{"type": "olm.maxOpenShiftVersion", "value": 4.20}]"#;
     let written = json!([{"metadata": {"name": "a", "annotations": {"olm.properties": number}}}]);
-    look("installed-operators", |facts, _| facts.installed = seen(written), "pass: /a goes up to 4.20");
+    look("installed-operators", |facts, _| facts.installed = seen(written), "pass: /a supports up to 4.20");
     // What the lifecycle manager keeps counts, whatever the author wrote.
     let kept = r#"{"properties": [{"type": "olm.maxOpenShiftVersion", "value": "4.17"}]}"#;
     let both =
@@ -282,12 +299,12 @@ fn p15_installed_operators_go_along_or_not() {
     look(
         "installed-operators",
         |facts, _| facts.installed = seen(both),
-        "warn: /a goes up to 4.17: update it before the hop to 4.18",
+        "warn: /a supports up to 4.17: update it before the cluster goes to 4.18",
     );
     look(
         "installed-operators",
         operator(json!("soon")),
-        "warn: logs/logging.v5 says olm.maxOpenShiftVersion \"soon\", which is no release",
+        "warn: logs/logging.v5 has olm.maxOpenShiftVersion \"soon\", which is not a release",
     );
 }
 
@@ -299,18 +316,23 @@ fn p17_credentials_made_by_hand_are_prepared() {
         move |facts: &mut Facts, _: &mut Preflight| facts.credentials = seen(state)
     };
     look("credentials", |_, _| (), "pass: the cluster has no credentials operator");
-    look("credentials", state("mint", None, &[]), "pass: mode Mint");
-    look("credentials", state("manual", Some("4.17.0"), &[]), "pass: mode Manual; prepared for 4.17.0");
-    look("credentials", state("manual", Some("4.16.9"), &[]), "warn: credentials are prepared for 4.16.9, the next hop is 4.17");
-    look("credentials", state("manual", None, &[]), "warn: credentials are made by hand and not said to be prepared for 4.17");
-    look("credentials", state("manual", Some("v4.17.9"), &[]), "pass: mode Manual; prepared for v4.17.9");
-    look("credentials", state("manual", Some("4.17"), &[]), "pass: mode Manual; prepared for 4.17");
+    look("credentials", state("mint", None, &[]), "pass: credentials mode Mint");
+    look("credentials", state("manual", Some("4.17.0"), &[]), "pass: credentials mode Manual; prepared for 4.17.0");
+    look(
+        "credentials",
+        state("manual", Some("4.16.9"), &[]),
+        "warn: credentials are prepared for 4.16.9, but the next update \
+                                                               goes to 4.17",
+    );
+    look("credentials", state("manual", None, &[]), "warn: credentials are managed by hand and not marked as prepared for 4.17");
+    look("credentials", state("manual", Some("v4.17.9"), &[]), "pass: credentials mode Manual; prepared for v4.17.9");
+    look("credentials", state("manual", Some("4.17"), &[]), "pass: credentials mode Manual; prepared for 4.17");
     look(
         "credentials",
         state("manual", Some("v4.l7"), &[]),
-        "warn: the cluster ignores upgradeable-to \"v4.l7\", which is no release; write it as 4.17",
+        "warn: the cluster ignores upgradeable-to \"v4.l7\", which is not a release; write it as 4.17",
     );
-    look("credentials", state("manual", Some("4.17.0"), &["a/b"]), "warn: the secret a/b that an operator needs is missing");
+    look("credentials", state("manual", Some("4.17.0"), &["a/b"]), "warn: secret a/b is missing, and an operator needs it");
 }
 
 /// upstream: node-health-check-pause
@@ -322,7 +344,7 @@ fn p18_p19_node_health_checks_and_alerts() {
     };
     look("health-checks", check("Enabled", &[]), "pass: node health check workers will be paused and resumed");
     let installed = |version: &str| seen(json!([{"metadata": {"name": format!("node-healthcheck-operator.v{version}")}}]));
-    for (version, expect) in [("0.9.0", "will be paused and resumed"), ("0.10.1", "leaves nodes alone while they are updated")] {
+    for (version, expect) in [("0.9.0", "will be paused and resumed"), ("0.10.1", "ignores nodes that are being updated")] {
         look(
             "health-checks",
             |facts, plan| {
@@ -337,9 +359,9 @@ fn p18_p19_node_health_checks_and_alerts() {
         check("Paused", &["windlass/7"]),
         "warn: node health check workers is still paused by an earlier run: windlass/7",
     );
-    look("health-checks", check("Paused", &["move"]), "warn: node health check workers is paused already: move");
+    look("health-checks", check("Paused", &["move"]), "warn: node health check workers is already paused: move");
     look("health-checks", check("Remediating", &[]), "block: node health check workers is remediating a node");
-    look("alerts", |_, _| (), "pass: Prometheus is not configured");
+    look("alerts", |_, _| (), "not checked: no Prometheus is configured");
     look("alerts", |facts, _| facts.alerts = Look::Seen(Ok(vec!["none fires".to_owned()])), "pass: none fires");
     look("alerts", |facts, _| facts.alerts = Look::Seen(Err("KubeDown fires".to_owned())), "block: KubeDown fires");
 }

@@ -45,12 +45,12 @@ fn each_objection_is_judged_on_its_own() {
         );
     };
     let credentials = ("cloud-credential", "MissingUpgradeableAnnotation");
-    let asked = "acknowledgements that are missing: 1; the run asks for them before the hop";
-    let prepared = "operator cloud-credential objects (MissingUpgradeableAnnotation): think first";
+    let asked = "acknowledgements missing: 1; the run asks for them before the update";
+    let prepared = "operator cloud-credential is not upgradeable (MissingUpgradeableAnnotation): think first";
     check("MultipleReasons", &[credentials], true, &format!("warn: {prepared}; {asked}"));
     check("MissingUpgradeableAnnotation", &[credentials], false, &format!("warn: {prepared}"));
     check("RiskNameNotCompatibleWithReasonProperty", &[], true, &format!("warn: {asked}"));
-    let refused = "operator olm objects (IncompatibleOperatorsInstalled): think first";
+    let refused = "operator olm is not upgradeable (IncompatibleOperatorsInstalled): think first";
     let olm = ("olm", "IncompatibleOperatorsInstalled");
     check("ClusterOperatorsNotUpgradeable", &[credentials, olm], false, &format!("block: {refused}; {prepared}"));
     check("MultipleReasons", &[olm], true, &format!("block: {refused}; {asked}"));
@@ -69,14 +69,14 @@ fn a_patch_release_is_not_judged_by_rules_for_minor_ones() {
         ask_for_acknowledgement(facts);
         plan.hops = vec!["4.16".parse().unwrap()];
     };
-    look("upgradeable", patch, "pass: IncompatibleOperatorsInstalled only concerns minor releases");
+    look("upgradeable", patch, "pass: IncompatibleOperatorsInstalled only affects minor releases");
     look(
         "upgradeable",
         |facts, plan| {
             patch(facts, plan);
             facts.version.status.conditions.retain(|condition| condition.kind != "Upgradeable");
         },
-        "pass: no objection",
+        "pass: no operator objects",
     );
     look("acknowledgements", patch, "pass: a patch release needs none");
     look(
@@ -85,7 +85,7 @@ fn a_patch_release_is_not_judged_by_rules_for_minor_ones() {
             patch(facts, plan);
             plan.releases = vec![crate::release::Release::unnamed("registry.example.com/release@sha256:1")];
         },
-        "warn: refused if the release is of another minor (IncompatibleOperatorsInstalled): think first",
+        "warn: rejected if this is another minor release (IncompatibleOperatorsInstalled): think first",
     );
     let overridden = |release: &'static str, hop: &'static str| {
         move |facts: &mut Facts, plan: &mut Preflight| {
@@ -108,7 +108,7 @@ fn an_objection_that_goes_by_itself_does_not_block() {
         look(
             "upgradeable",
             |facts, _| object(facts),
-            &format!("warn: {reason}: think first; this goes by itself within minutes"),
+            &format!("warn: {reason}: think first; this clears by itself within minutes"),
         );
     }
 }

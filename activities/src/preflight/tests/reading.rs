@@ -51,13 +51,13 @@ fn what_a_login_may_not_read_is_said_by_the_checks_that_judge_it() {
     let mut facts = facts();
     facts.unread.insert("budgets", "permission missing: list poddisruptionbudgets.policy".to_owned());
     let report = judge(&facts, &Preflight::new("4.18".parse().unwrap(), 14));
-    let warned: Vec<String> = report.warnings().map(ToString::to_string).collect();
+    let unread = report.warnings().find(|check| check.id == "budgets").map(ToString::to_string);
     assert_eq!(
-        warned,
-        [
-            "budgets: could not be read: permission missing: list poddisruptionbudgets.policy; have what `windlass rbac eus-update` \
-          prints applied for this login"
-        ]
+        unread.as_deref(),
+        Some(
+            "budgets: not checked: could not be read: permission missing: list poddisruptionbudgets.policy; if a permission is \
+             missing, apply what `windlass rbac eus-update` prints, or ask an administrator to"
+        )
     );
     facts.budgets = vec![budget("cart", 0, 1, 1, 1)];
     let report = judge(&facts, &Preflight::new("4.18".parse().unwrap(), 14));

@@ -46,7 +46,7 @@ fn check(wanted: &str, market: &Market, accepted: &[&str], expect: Result<&str, 
     assert_eq!(shown.as_deref().map_err(String::as_str), expect);
 }
 
-const MINOR: &str = "this is a minor update, 4.16 to 4.17: it can't be taken back";
+const MINOR: &str = "this is a minor update, 4.16 to 4.17: it can't be rolled back";
 
 #[test]
 fn the_newest_without_open_risks_is_chosen_and_what_was_passed_over_is_said() {
@@ -55,8 +55,8 @@ fn the_newest_without_open_risks_is_chosen_and_what_was_passed_over_is_said() {
         &market(),
         &[],
         Ok(&format!(
-            "4.17.9 | {MINOR} | 4.17.12 is newer, but carries risks that were not accepted (SlowBoot) | \
-             4.17.11 is newer, but carries risks that were not accepted (SlowDisk)"
+            "4.17.9 | {MINOR} | 4.17.12 is newer, but has risks that were not accepted (SlowBoot) | 4.17.11 is newer, but has \
+             risks that were not accepted (SlowDisk)"
         )),
     );
     let accepted = "accepted by name: SlowBoot (concerns this cluster): SlowBoot happens. https://kb.example.com/1";
@@ -71,14 +71,16 @@ fn the_newest_without_open_risks_is_chosen_and_what_was_passed_over_is_said() {
         "newest",
         &unread(),
         &[],
-        Err("no-list: no list of updates could be read: no route; wait, or name the release by digest with --to-image"),
+        Err("no-list: no list of updates could be read: no route; wait, or give the release by digest with --to-image"),
     );
     check(
         "newest",
         &market(),
         &["SlowBot"],
-        Err("unknown-risk: there is no risk \"SlowBot\" on any update on offer (risks: Gone, Old, SlowBoot, SlowDisk); \
-             correct or drop that acceptance"),
+        Err(
+            "unknown-risk: there is no risk \"SlowBot\" for any update on offer (risks: Gone, Old, SlowBoot, SlowDisk); correct \
+             or remove that --accept-risk",
+        ),
     );
 }
 
@@ -89,25 +91,25 @@ fn a_version_is_taken_only_with_its_own_risks_accepted_by_name() {
         "4.17.12",
         &market(),
         &[],
-        Err("risk-not-accepted: 4.17.12 carries risks that were not accepted:\n\
-             SlowBoot (concerns this cluster): SlowBoot happens. https://kb.example.com/1\n\
-             choose another release, or accept them by name: --accept-risk SlowBoot"),
+        Err("risk-not-accepted: 4.17.12 has risks that were not accepted:\nSlowBoot (concerns this cluster): SlowBoot happens. \
+             https://kb.example.com/1\nchoose another release, or accept them by name: --accept-risk SlowBoot"),
     );
     check(
         "4.17.11",
         &market(),
         &[],
-        Err("risk-not-accepted: 4.17.11 carries risks that were not accepted:\n\
-             SlowDisk (could not be judged): SlowDisk happens. https://kb.example.com/1\n\
-             choose another release, or accept them by name: --accept-risk SlowDisk"),
+        Err(
+            "risk-not-accepted: 4.17.11 has risks that were not accepted:\nSlowDisk (could not be evaluated): SlowDisk happens. \
+             https://kb.example.com/1\nchoose another release, or accept them by name: --accept-risk SlowDisk",
+        ),
     );
     check(
         "4.17.12",
         &market(),
         &["SlowBoot", "SlowDisk"],
-        Err("unknown-risk: there is no risk \"SlowDisk\" on 4.17.12 (risks: SlowBoot); correct or drop that acceptance"),
+        Err("unknown-risk: there is no risk \"SlowDisk\" for 4.17.12 (risks: SlowBoot); correct or remove that --accept-risk"),
     );
-    let accepted = "accepted by name: SlowDisk (could not be judged): SlowDisk happens. https://kb.example.com/1";
+    let accepted = "accepted by name: SlowDisk (could not be evaluated): SlowDisk happens. https://kb.example.com/1";
     check("4.17.11", &market(), &["SlowDisk", "Gone"], Ok(&format!("4.17.11 | {MINOR} | {accepted}")));
 }
 
@@ -117,27 +119,29 @@ fn what_is_not_offered_is_refused_with_what_is_close() {
         "4.17.10",
         &market(),
         &[],
-        Err("not-offered: 4.17.10 is not offered from 4.16.20 by the list (offered: 4.17.9, 4.17.11, 4.17.12, and 2 more)"),
+        Err(
+            "not-offered: 4.17.10 is not offered from 4.16.20 by the list (offered: 4.17.9, 4.17.11, 4.17.12, and 2 more); choose one of these",
+        ),
     );
     check(
         "4.17.5",
         &market(),
         &[],
-        Err("not-offered: 4.17.5 is not offered from 4.16.20 by the list; it is in the channel, and no edge leads to it from \
-             there (offered: 4.17.9, 4.17.11, 4.17.12, and 2 more)"),
+        Err("not-offered: 4.17.5 is not offered from 4.16.20 by the list; it is in the channel, but there is no update path to \
+             it (offered: 4.17.9, 4.17.11, 4.17.12, and 2 more); choose one of these"),
     );
-    check("4.16.20", &market(), &[], Err("already-there: the cluster is at 4.16.20 already; nothing is to be done"));
+    check("4.16.20", &market(), &[], Err("already-there: the cluster is already at 4.16.20; there is nothing to do"));
     check(
         "4.16.18",
         &market(),
         &[],
-        Err("downgrade: 4.16.18 is older than 4.16.20, and clusters can't be taken back; choose a newer release"),
+        Err("downgrade: 4.16.18 is older than 4.16.20, and clusters can't be downgraded; choose a newer release"),
     );
     check(
         "4.18.1",
         &market(),
         &[],
-        Err("giant-hop: 4.18.1 is more than one minor release beyond 4.16.20; go to 4.17 first, or use eus-update for two"),
+        Err("giant-hop: 4.18.1 is more than one minor release above 4.16.20; update to 4.17 first, or use eus-update for two"),
     );
 }
 
@@ -168,8 +172,8 @@ fn a_digest_is_found_under_any_repository_or_taken_without_a_version() {
         &unread(),
         &[],
         Ok(&format!(
-            "{digest} | the version of {digest} is not known (no route): the cluster itself checks signature, version and \
-             direction when it takes the image"
+            "{digest} | the version of {digest} is unknown (no route): the cluster itself checks signature, version and \
+             direction when it accepts the image"
         )),
     );
     let mut from = release("4.16.20");

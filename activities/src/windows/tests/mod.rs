@@ -216,8 +216,8 @@ fn a_step_that_fits_nowhere_is_refused_with_the_longest_window() {
         over,
         1,
         "no-window-ahead",
-        "no window opens in the two years from Sat 2026-11-21 13:00 Europe/Berlin: they all lie in the past; \
-         add a window, or shorten the blackouts",
+        "no window opens in the two years from Sat 2026-11-21 13:00 Europe/Berlin: all windows are in the past; \
+         add a window",
     );
     let frozen = "once: [{from: 2026-12-26T22:00, until: 2026-12-27T06:00}], \
                   blackouts: [{from: 2026-12-24, until: 2027-01-02, reason: year end}]";
@@ -225,8 +225,8 @@ fn a_step_that_fits_nowhere_is_refused_with_the_longest_window() {
         frozen,
         1,
         "no-window-ahead",
-        "no window opens in the two years from Sat 2026-11-21 13:00 Europe/Berlin: those ahead are all blacked out (year end); \
-         add a window, or shorten the blackouts",
+        "no window opens in the two years from Sat 2026-11-21 13:00 Europe/Berlin: all upcoming windows are blacked out \
+         (year end); add a window",
     );
     let unknown = Calendar { zone: "Europe/Berln".to_owned(), ..Calendar::default() };
     let close = vec!["Europe/Berlin".to_owned()];

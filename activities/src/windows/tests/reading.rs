@@ -48,34 +48,38 @@ fn a_file_that_can_mean_nothing_is_refused() {
 
     refuse("zone: UTC", "the calendar has no window");
     refuse("zone: Europe/Berln, once: [{from: 2026-12-05T22:00, until: 2026-12-06T06:00}]", "did you mean Europe/Berlin?");
-    refuse("slots: []", "zone");
-    refuse("zone: UTC, slot: []", "slot");
+    refuse("slots: []", "line 1: `zone` is missing");
+    refuse("zone: , slots: []", "line 1: `zone` is empty");
+    refuse("zone: UTC, slot: []", "line 1: there is no field `slot` here; did you mean `slots`?");
     refuse("zone: UTC, slots: [{days: [sat], from: '22:00'}]", "a slot has days, from and until, or it has cron and for");
-    refuse("zone: UTC, slots: [{days: [sat], from: '22:00', until: '06:00', to: 1}]", "to");
+    refuse(
+        "zone: UTC, slots: [{days: [sat], from: '22:00', until: '06:00', on: 1}]",
+        "there is no field `on` here; known are days, from, to, until",
+    );
     refuse(&weekly("caturday", "22:00", "06:00"), "there is no day caturday");
     refuse(&weekly("", "22:00", "06:00"), "no day is named");
     refuse(&weekly("sat", "25:00", "06:00"), "there is no time 25:00");
     refuse(&weekly("sat", "22:60", "06:00"), "there is no time 22:60");
     refuse(&weekly("sat", "24:00", "06:00"), "can't open at 24:00");
     refuse(&weekly("sat", "22:00", "22:00"), "opens and closes at 22:00");
-    refuse(&cron("* 22 * * 6", "8h"), "the first field must be one minute");
-    refuse(&cron("*/5 22 * * 6", "8h"), "the first field must be one minute");
+    refuse(&cron("* 22 * * 6", "8h"), "the first field, the minute, must be one number");
+    refuse(&cron("*/5 22 * * 6", "8h"), "the first field, the minute, must be one number");
     refuse(&cron("0 22 * 6", "8h"), "cron 0 22 * 6");
     refuse(&cron("0 0 22 * * 6", "8h"), "cron 0 0 22 * * 6");
     refuse(&cron("0 25 * * 6", "8h"), "cron 0 25 * * 6");
     refuse(&cron("0 22 30 2 *", "8h"), "it never opens");
-    refuse(&cron("0 22 * * 6", "8"), "8 is no length");
-    refuse(&cron("0 22 * * 6", "0h"), "0h is no length");
+    refuse(&cron("0 22 * * 6", "8"), "\"8\" has no unit: write 8m for minutes, or 8h for hours");
+    refuse(&cron("0 22 * * 6", "0h"), "\"0h\" is not a duration");
     refuse(&cron("0 22 * * 6", "8d"), "8d is longer than a week");
-    refuse(&once("2026-12-06T06:00", "2026-12-05T22:00"), "not after it opens");
-    refuse(&once("2026-12-06T06:00", "2026-12-06T06:00"), "not after it opens");
+    refuse(&once("2026-12-06T06:00", "2026-12-05T22:00"), "but opens at");
+    refuse(&once("2026-12-06T06:00", "2026-12-06T06:00"), "but opens at");
     refuse(&once("2026-02-30T06:00", "2026-12-06T06:00"), "there is no day 2026-02-30");
     refuse(&closed("from: 2026-12-24, until: 2026-12-23"), "is before its first");
     refuse(&closed("day: 2026-12-24, until: 2026-12-25"), "a blackout has a day, or from and until");
     let many = "{days: [sat], from: '22:00', until: '06:00'},".repeat(31);
-    refuse(&format!("zone: UTC, slots: [{many}]"), "31 slots, at most 30 are kept");
+    refuse(&format!("zone: UTC, slots: [{many}]"), "31 slots, at most 30 are allowed");
     let many = "{from: 2026-12-05T22:00, until: 2026-12-06T06:00},".repeat(1001);
-    refuse(&format!("zone: UTC, once: [{many}]"), "1001 once, at most 1000 are kept");
+    refuse(&format!("zone: UTC, once: [{many}]"), "1001 single windows, at most 1000 are allowed");
 }
 
 fn texts(flags: &[&str]) -> Vec<String> {
@@ -83,47 +87,168 @@ fn texts(flags: &[&str]) -> Vec<String> {
 }
 
 #[test]
+fn a_file_is_read_as_people_write_it() {
+    let check = |yaml: &str| {
+        let expect =
+            "{zone: Europe/Berlin, slots: [{days: [sat, sun], from: '22:00', until: '06:00'}], blackouts: [{day: 2026-12-24}]}";
+        assert_eq!(Calendar::parse(yaml), Calendar::parse(expect), "{yaml}");
+    };
+    check("zone: europe/berlin\nslots:\n- days: sat,sun\n  from: 22:00\n  until: 06:00\nblackouts:\n- day: 24 Dec 2026\n");
+    check("{zone: Berlin, slots: {days: weekends, from: 10pm, to: 6 am}, blackouts: {from: 2026-12-24, to: 2026/12/24}}");
+    let one_day = Calendar::parse("zone: UTC\nslots:\n- days: sat\n  from: 22:00\n  until: 06:00\n").unwrap();
+    assert_eq!(Some(one_day), Calendar::from_flags(&texts(&["sat 22:00-06:00 UTC"]), &[], "UTC").unwrap());
+}
+
+#[test]
 fn flags_say_the_same_as_a_file() {
     let check = |windows: &[&str], blackouts: &[&str], yaml: &str| {
-        let calendar = Calendar::from_flags(&texts(windows), &texts(blackouts)).unwrap().unwrap();
+        let calendar = Calendar::from_flags(&texts(windows), &texts(blackouts), "UTC").unwrap().unwrap();
         assert_eq!(calendar, Calendar::parse(&format!("{{{yaml}}}")).unwrap(), "{windows:?}");
     };
     let weekly = "slots: [{days: [sat, sun], from: '22:00', until: '06:00'}]";
     let berlin = |rest: &str| format!("zone: Europe/Berlin, {rest}");
-    check(&["Sat,Sun 22:00-06:00 Europe/Berlin"], &[], &berlin(weekly));
-    check(&["sun-sun,Saturday  22:00-6:00  Europe/Berlin"], &[], &berlin(weekly));
-    check(&["cron 0 22 * * 6 8h Europe/Berlin"], &[], &berlin("slots: [{cron: 0 22 * * 6, for: 8h}]"));
+    for window in [
+        "Sat,Sun 22:00-06:00 Europe/Berlin",
+        "sun-sun,Saturday  22:00-6:00  Europe/Berlin",
+        "sat - sun 22:00 - 06:00 europe/berlin",
+        "Sat, Sun 22:00–06:00 Europe/Berlin",
+        "Saturday and Sunday 10pm-6am Berlin",
+        "weekends from 10 pm to 6 am in Europe/Berlin",
+        "Sat/Sun, 22:00 until 06:00 (Europe/Berlin)",
+    ] {
+        check(&[window], &[], &berlin(weekly));
+    }
+    for window in
+        ["cron 0 22 * * 6 8h Europe/Berlin", "cron 0 22 * * 6 for 8h Europe/Berlin", "cron 0 22 * * 6 8 hours europe/berlin"]
+    {
+        check(&[window], &[], &berlin("slots: [{cron: 0 22 * * 6, for: 8h}]"));
+    }
     let once = "once: [{from: 2026-12-05T22:00, until: 2026-12-06T06:00}]";
-    check(&["2026-12-05 22:00..2026-12-06 06:00 Europe/Berlin"], &[], &berlin(once));
-    check(&["2026-12-05T22:00 .. 2026-12-06T06:00 Europe/Berlin"], &[], &berlin(once));
+    for window in [
+        "2026-12-05 22:00..2026-12-06 06:00 Europe/Berlin",
+        "2026-12-05T22:00 .. 2026-12-06T06:00 Europe/Berlin",
+        "2026-12-05 22:00-06:00 Europe/Berlin",
+        "5 Dec 2026, 10pm to 6 Dec 2026, 6am europe/berlin",
+        "Sat 2026-12-05 22:00 to Sun 06:00 Europe/Berlin",
+    ] {
+        check(&[window], &[], &berlin(once));
+    }
     // One zone is enough for all.
     check(&["Sat,Sun 22:00-06:00", "2026-12-05T22:00..2026-12-06T06:00 UTC"], &[], &format!("zone: UTC, {weekly}, {once}"));
-    let closed = "blackouts: [{from: 2026-12-24, until: 2027-01-02, reason: year end}, {day: 2026-11-27, reason: 2nd try}]";
-    let blackouts = ["2026-12-24..2027-01-02 year end", "2026-11-27 2nd try"];
-    check(&["sat,sun 22:00-06:00 Europe/Berlin"], &blackouts, &berlin(&format!("{weekly}, {closed}")));
-    assert_eq!(Calendar::from_flags(&[], &[]), Ok(None));
+    assert_eq!(Calendar::from_flags(&[], &[], "UTC"), Ok(None));
+}
+
+#[test]
+fn a_window_may_be_longer_than_a_day() {
+    let check = |window: &str, slots: &str| {
+        let calendar = Calendar::from_flags(&texts(&[window]), &[], "UTC").unwrap().unwrap();
+        assert_eq!(calendar, Calendar::parse(&format!("{{zone: UTC, slots: [{slots}]}}")).unwrap(), "{window}");
+    };
+    check("Sat 22:00 - Sun 06:00 UTC", "{days: sat, from: '22:00', until: '06:00'}");
+    let friday = "{days: fri, from: '22:00', until: '24:00'}, {days: [sat, sun], from: '00:00', until: '24:00'}";
+    check("Fri 22:00 - Mon 06:00 UTC", &format!("{friday}, {{days: mon, from: '00:00', until: '06:00'}}"));
+    check("Fri 10pm until Mon midnight UTC", friday);
+    check("Sat 10:00 - Sun 18:00 UTC", "{days: sat, from: '10:00', until: '24:00'}, {days: sun, from: '00:00', until: '18:00'}");
+}
+
+#[test]
+fn a_blackout_is_the_days_that_were_typed_or_none() {
+    let read = |text: &str| {
+        let calendar = Calendar::from_flags(&texts(&["sat 22:00-06:00 UTC"]), &texts(&[text]), "UTC");
+        calendar.map(|calendar| calendar.unwrap().blackouts[0].to_string()).map_err(|error| error.to_string())
+    };
+    for text in [
+        "2026-12-24..2027-01-02 year end",
+        "2026-12-24 .. 2027-01-02 year end",
+        "2026-12-24 - 2027-01-02 year end",
+        "2026-12-24 – 2027-01-02: year end",
+        "2026-12-24–2027-01-02 - year end",
+        "2026-12-24 to 2027-01-02 year end",
+        "2026-12-24 until 2027-01-02, year end",
+        "24 Dec 2026 - 2 Jan 2027 year end",
+        "Dec 24, 2026 through Jan 2, 2027 year end",
+        "Thu 2026-12-24 to Sat 2027-01-02 (year end)",
+        "from 2026-12-24 to 2027-01-02 year end",
+        "2026-12-24/2027-01-02 year end",
+        "2026-12-24 -> 2027-01-02 year end",
+        "2026-12-24 \u{2011} 2027-01-02 year end",
+    ] {
+        assert_eq!(read(text).as_deref(), Ok("2026-12-24 to 2027-01-02 (year end)"), "{text}");
+    }
+    assert_eq!(read("2026-12-24").as_deref(), Ok("2026-12-24"));
+    assert_eq!(read("2026-11-27 Black Friday").as_deref(), Ok("2026-11-27 (Black Friday)"));
+    assert_eq!(read("2026-11-27 (full day of sales)").as_deref(), Ok("2026-11-27 (full day of sales)"));
+    assert_eq!(read("2026-11-27 2nd try").as_deref(), Ok("2026-11-27 (2nd try)"));
+    assert_eq!(read("2026-11-27 update to 4.18.30").as_deref(), Ok("2026-11-27 (update to 4.18.30)"));
+    let refuse = |text: &str, expect: &str| assert_eq!(read(text).unwrap_err(), format!("blackout {text:?}: {expect}"));
+    let more = |text: &str, reason: &str| {
+        let advice = "write the last day, as in 2026-12-24 - 2027-01-02, or put the reason in brackets";
+        refuse(text, &format!("its reason {reason:?} looks like more days; {advice}"));
+    };
+    more("2026-12-24 2027-01-02", "2027-01-02");
+    more("2026-12-24, 2026-12-27", "2026-12-27");
+    more("2026-12-24 and 25", "and 25");
+    more("2026-12-24 for 10 days", "for 10 days");
+    more("2026-12-24 2w", "2w");
+    more("2026-12-24 onwards", "onwards");
+    more("2026-12-24 ten days", "ten days");
+    more("2026-12-24 two weeks freeze", "two weeks freeze");
+    more("2026-12-24 whole week", "whole week");
+    more("2026-12-24 25th", "25th");
+    more("2026-12-24 Fri Sat", "Fri Sat");
+    more("2026-12-24 and the week after", "and the week after");
+    refuse("Fri 2026-12-24", "2026-12-24 is a Thursday; correct the day or the date");
+    more("2026-12-24 2.1. year end", "2.1. year end");
+    more("2026-12-24 year end until 2 Jan 2027", "year end until 2 Jan 2027");
+    more("2026-12-24 - 2026-12-27 - 2027-01-02", "2027-01-02");
+    refuse("2026-12-24 18:00 - 2026-12-26", "a blackout covers whole days; leave the times out");
+    refuse("2026-12-24T18:00", "a blackout covers whole days; leave the times out");
+    let last = |word: &str| format!("{word:?} is not a date; write the last day as in 2027-01-02, or the reason without a dash");
+    refuse("2026-12-24 - fair", &last("fair"));
+    refuse("2026-12-24 - 27", &last("27"));
+    refuse("2026-12-24 until Jan 2", "Jan 2 has no year; write it as in 2026-12-24");
+    refuse("24.12.2026 - 02.01.2027", "24.12.2026 is not written year first; write 2026-12-24");
+    refuse("2026-12-24 - 01/02/2027", "01/02/2027 is not written year first; write 2027-02-01 or 2027-01-02");
+    refuse("2027-01-02..2026-12-24", "its last day, 2026-12-24, is before its first, 2027-01-02; swap them");
+    refuse("christmas", "\"christmas\" is not a date; write it as in \"2026-12-24 - 2027-01-02 year end\"");
+}
+
+#[test]
+fn blackouts_alone_leave_all_other_days() {
+    let calendar = Calendar::from_flags(&[], &texts(&["2026-12-24 year end"]), "Europe/Berlin").unwrap().unwrap();
+    let expect = "{zone: Europe/Berlin, slots: [{days: daily, from: '00:00', until: '24:00'}], \
+                  blackouts: [{day: 2026-12-24, reason: year end}]}";
+    assert_eq!(Ok(calendar), Calendar::parse(expect));
+    let shrunk = "{zone: UTC, slots: [{days: sat, from: '22:00', until: '06:00'}], blackouts: [{day: 2026-12-24, reason: until 2027-01-02}]}";
+    let said = Calendar::parse(shrunk).unwrap_err().to_string();
+    assert!(said.starts_with("the blackout of 2026-12-24: its reason \"until 2027-01-02\" looks like more days; "), "{said}");
 }
 
 #[test]
 fn flags_that_can_mean_nothing_are_refused_and_named() {
     let refuse = |windows: &[&str], blackouts: &[&str], expect: &str| {
-        let said = Calendar::from_flags(&texts(windows), &texts(blackouts)).unwrap_err().to_string();
+        let said = Calendar::from_flags(&texts(windows), &texts(blackouts), "UTC").unwrap_err().to_string();
         assert!(said.starts_with(expect), "{said}");
         assert!(said.contains("; "), "no advice: {said}");
     };
-    refuse(&["Sat 22:00-06:00"], &[], "window Sat 22:00-06:00 names no time zone; end one window with a zone");
+    let window = |text: &str, expect: &str| refuse(&[text], &[], &format!("window {text:?}: {expect}"));
+    refuse(&["Sat 22:00-06:00"], &[], "window \"Sat 22:00-06:00\" names no time zone; end one window with a zone");
     refuse(&["Sat 22:00-06:00 Europe/Berln"], &[], "there is no time zone Europe/Berln; did you mean Europe/Berlin?");
+    refuse(&["Sat 22:00-06:00 PST"], &[], "there is no time zone PST; did you mean America/Los_Angeles?");
     refuse(&["Sat 22:00-06:00 UTC", "Sun 22:00-06:00 Europe/Berlin"], &[], "the windows are in UTC and in Europe/Berlin");
-    refuse(&["Sat"], &[], "window Sat: that is no window; write \"Sat,Sun 22:00-06:00 Europe/Berlin\"");
-    refuse(&["Sat 22:00 06:00 UTC"], &[], "window Sat 22:00 06:00 UTC: that is no window; write");
-    refuse(&["cron 0 22 * * 8h UTC"], &[], "window cron 0 22 * * 8h UTC: ");
-    refuse(&["2026-12-06 06:00..2026-12-05 22:00 UTC"], &[], "window 2026-12-06 06:00..2026-12-05 22:00 UTC: it closes at");
-    refuse(&["Sat 22:00-06:00 UTC"], &["christmas"], "blackout christmas: there is no day christmas");
-    refuse(&["Sat 22:00-06:00 UTC"], &["2027-01-02..2026-12-24"], "blackout 2027-01-02..2026-12-24: its last day");
-    refuse(&[], &["2026-12-24"], "blackout 2026-12-24: there is no window it could be cut from");
-    for last in
-        ["- 2027-01-02", "– 2027-01-02", "to 2027-01-02", "Until Jan 2", "2027-01-02 year end", ".. 2027-01-02", "2.1. year end"]
-    {
-        refuse(&["Sat 22:00-06:00 UTC"], &[&format!("2026-12-24 {last}")], &format!("blackout 2026-12-24 {last}: its reason"));
-    }
+    window("Sat", "it has no time; write \"Sat,Sun 22:00-06:00 Europe/Berlin\"");
+    window("tonight", "tonight is neither a day nor a time; write");
+    window("Sat 22:00 UTC", "it does not say until when; write");
+    window("Sat 22:00 06:00 UTC", "it does not say until when; write");
+    window("Sat 22-06 UTC", "22-06 is not a time, as in 22:00 or 10pm; write");
+    window("22:00-06:00 UTC", "it does not say on which days; write");
+    window("Sat 25:00-06:00 UTC", "there is no time 25:00; times are 00:00 to 24:00");
+    window("Sat 22:00 - Sat 06:00 UTC", "it closes before it opens on sat; write 22:00-06:00 for a night");
+    window("Fri 2026-12-05 22:00-06:00 UTC", "2026-12-05 is a Saturday; correct the day or the date");
+    window("Sat 10:00-6:00am UTC", "one of its times has am or pm and the other doesn't; write both as in 22:00-06:00");
+    window("Sat 8:00-10:00pm UTC", "one of its times has am or pm and the other doesn't");
+    window("Sat 22:00-06:00, Sun 20:00-04:00 UTC", "it has more than one window; write one --window for each");
+    window("12/05/2026 22:00-06:00 UTC", "12/05/2026 is not written year first; write 2026-05-12 or 2026-12-05");
+    window("cron 0 22 * * 8h UTC", "cron needs five fields and how long the window is open; write");
+    window("2026-12-06 06:00..2026-12-05 22:00 UTC", "it closes at");
 }

@@ -1,6 +1,7 @@
 use console::Style;
+use windlass_activities::condition::{Finding, NodeRollout, Phase, PoolRollout, Severity, WaitReport};
 use windlass_engine::view::RunView;
-use windlass_engine::{ActivityError, CommandId, Effect, Event, Json, Progress, Record, RunId};
+use windlass_engine::{ActivityError, CommandId, Effect, Event, Json, ParkReason, Progress, Record, RunId};
 use windlass_workflows::{Plan, PlannedStep};
 
 use super::*;
@@ -22,8 +23,8 @@ fn board(events: Vec<Event>) -> Board {
         workflow: "eus-update".to_owned(),
         revision: 1,
         build: "0.1.0".to_owned(),
-        input: Json::null(),
-        cluster: None,
+        input: Json::of(&serde_json::json!({"target": "4.18"})).expect("it is JSON"),
+        cluster: Some("5a2c0f6e-0000-4000-8000-000000000001".to_owned()),
         by: "ana@bastion".to_owned(),
     };
     let mut records = (1..).zip(std::iter::once(started).chain(events)).map(|(seq, event)| {
@@ -52,6 +53,13 @@ fn done(command: u32) -> Event {
     Event::ActivityCompleted { command: CommandId(command), attempt: 1, output: Json::null(), evidence: None }
 }
 
+fn gate(name: &str) -> Event {
+    let (gate, text) = (name.to_owned(), "shall it?".to_owned());
+    Event::GateOpened { command: CommandId(0), gate, text, site: "eus.rs:2".to_owned() }
+}
+
+const WAIT: &str = "wait until every node of pool worker is updated and back";
+
 fn plan() -> Event {
     let step = |summary: &str, gate: Option<&str>, p50: u64| PlannedStep {
         summary: summary.to_owned(),
@@ -60,19 +68,16 @@ fn plan() -> Event {
         requests: Vec::new(),
         expected_at: None,
         p50_seconds: p50,
-        p90_seconds: p50 * 10,
+        p90_seconds: p50 * 2,
     };
-    let plan = Plan {
-        workflow: "eus-update".to_owned(),
-        cluster: "c".to_owned(),
-        steps: vec![
-            step("pause pool worker", None, 1),
-            step("wait for hop 1", None, 4860),
-            step("unpause pool worker", Some("go"), 1),
-        ],
-        digest: "d".to_owned(),
-        ..Plan::default()
-    };
+    let steps = vec![
+        step("pause pool worker", None, 1),
+        step(WAIT, None, 4860),
+        step("gate release-infra", Some("release-infra"), 0),
+        step("unpause pool infra", Some("release-infra"), 120),
+    ];
+    let plan =
+        Plan { workflow: "eus-update".to_owned(), cluster: "c".to_owned(), steps, digest: "d".to_owned(), ..Plan::default() };
     Event::SignalReceived {
         signal: PLAN_SIGNAL.to_owned(),
         payload: Json::of(&plan).expect("a plan is JSON"),
@@ -80,55 +85,132 @@ fn plan() -> Event {
     }
 }
 
-fn check(board: &Board, now: i64, size: (usize, usize), expect: &[&str]) {
+/// What a wait for pool worker reports whose first node does not drain, since so many seconds.
+fn blocked_drain(nodes: usize, since: i64) -> WaitReport {
+    let finding = |severity: Severity, text: &str, look: Option<&str>| Finding {
+        severity,
+        text: text.to_owned(),
+        since: Some(seconds(since)),
+        look: look.map(str::to_owned),
+        remedy: None,
+    };
+    let drain = "node worker-0 does not drain: PDB legacy/till-worker-0 allows no eviction of pod \
+                 legacy/till-worker-0-eda3a1596-x7k2p (1 healthy, 1 required)";
+    let node = |number: usize| NodeRollout {
+        name: format!("worker-{number}"),
+        phase: if number == 0 { Phase::Draining } else { Phase::Waiting },
+        since: (number == 0).then(|| seconds(since)),
+        trouble: (number == 0).then(|| drain["node worker-0 ".len()..].to_owned()),
+    };
+    let nodes_listed = (0..nodes.min(12)).map(node).collect();
+    WaitReport {
+        findings: vec![
+            finding(Severity::Problem, drain, Some("oc -n legacy get pdb,pods -o wide")),
+            finding(Severity::Waiting, "pool worker is moving to r1: 0 of 4 nodes updated", None),
+        ],
+        more: 0,
+        rollouts: vec![PoolRollout {
+            pool: "worker".to_owned(),
+            total: nodes,
+            updated: 0,
+            waiting: nodes - 1,
+            nodes: nodes_listed,
+        }],
+    }
+}
+
+fn report(board: &mut Board, command: u32, text: &str, at: i64, details: Option<&WaitReport>) {
+    let details = details.map(|details| Json::of(details).expect("it is JSON"));
+    let run = board.view.state.run;
+    board.hear(&Progress { run, command: CommandId(command), text: text.to_owned(), at: seconds(at), details });
+}
+
+/// Lines with what stands at their right end.
+fn check(board: &Board, now: i64, size: (usize, usize), expect: &[(&str, &str)]) {
+    let spread = |(left, right): &(&str, &str)| {
+        let gap = if right.is_empty() { 0 } else { size.0 - console::measure_text_width(left) - right.len() };
+        format!("{left}{}{right}", " ".repeat(gap))
+    };
+    assert_eq!(lines(board, now, size), expect.iter().map(spread).collect::<Vec<_>>());
+}
+
+fn lines(board: &Board, now: i64, size: (usize, usize)) -> Vec<String> {
     let lines = frame(board, seconds(now), &plain(size.0, size.1));
-    assert_eq!(lines.iter().map(|line| line.trim_end()).collect::<Vec<_>>(), expect);
     for line in &lines {
         assert!(console::measure_text_width(line) <= size.0, "{line:?} is too wide");
     }
     assert!(lines.len() < size.1, "{} lines on {}", lines.len(), size.1);
+    lines.into_iter().map(|line| line.trim_end().to_owned()).collect()
 }
 
 #[test]
 fn a_frame_shows_what_was_what_is_and_what_comes() {
-    let mut board = board(vec![plan(), begin(0, "pause pool worker"), done(0), begin(1, "wait for hop 1")]);
-    let text = "27 of 33 operators done\nwaiting for network".to_owned();
-    let run = board.view.state.run;
-    board.hear(&Progress { run, command: CommandId(1), text, at: seconds(100) });
-    board.status = Some("hop-1: to 4.17.11".to_owned());
+    let mut board = board(vec![plan(), begin(0, "pause pool worker"), done(0), begin(1, WAIT)]);
+    report(&mut board, 1, "27 of 33 operators done\nwaiting for network", 100, None);
+    board.status = Some("pool worker".to_owned());
     check(
         &board,
-        400,
-        (60, 24),
+        460,
+        (79, 24),
         &[
-            "eus-update  run …abababababab                     6 min 40 s",
-            "hop-1: to 4.17.11                     about 1 h 15 min to go",
-            " ✓ pause pool worker                                    10 s",
-            " ▸ wait fo…  6 min of about 1 h 21 min (at most 13 h 30 min)",
-            "     27 of 33 operators done",
-            "     waiting for network",
-            "     (nothing new for 5 min)",
-            " · unpause pool worker (gate go)",
+            ("eus-update to 4.18  run abababab  cluster 5a2c0f6e", "7 min 40 s"),
+            ("pool worker", "about 1 h 16 min left"),
+            (" ✓ pause pool worker", "10 s"),
+            (" ▸ wait until every node of pool worker is updated", "7 min of about 1 h 21 min"),
+            ("   and back", ""),
+            ("   27 of 33 operators done", ""),
+            ("   waiting for network", ""),
+            ("   (nothing new for 6 min)", ""),
+            (" · gate release-infra: asks for approval", ""),
+            (" · unpause pool infra", "about 2 min"),
         ],
     );
 }
 
 #[test]
-fn what_does_not_fit_is_counted() {
+fn finished_steps_fold_and_the_last_two_are_named() {
     let steps = (0..9).flat_map(|n| [begin(n, &format!("step {n}")), done(n)]);
     let board = board(steps.chain([begin(9, "step 9")]).collect());
     check(
         &board,
         200,
-        (44, 6),
+        (44, 12),
         &[
-            "eus-update  run …abababababab     3 min 20 s",
-            " ✓ 7 steps before",
-            " ✓ step 7                               10 s",
-            " ✓ step 8                               10 s",
-            " ▸ step 9                               10 s",
+            ("eus-update to 4.18  run abababab", "3 min 20 s"),
+            (" ✓ 7 steps done", ""),
+            (" ✓ step 7", "10 s"),
+            (" ✓ step 8", "10 s"),
+            (" ▸ step 9", "10 s"),
         ],
     );
+}
+
+/// What a person on call must see at once, whatever the window.
+#[test]
+fn a_blocked_drain_is_told_in_full_on_every_size() {
+    for (size, nodes) in [((59, 24), 4), ((79, 24), 4), ((79, 24), 60), ((110, 34), 12), ((79, 16), 60)] {
+        let mut board = board(vec![plan(), begin(0, "pause pool worker"), done(0), begin(1, WAIT)]);
+        report(&mut board, 1, "…", 100, Some(&blocked_drain(nodes, 40)));
+        let lines = lines(&board, 9100, size);
+        let text = lines.iter().map(|line| line.trim()).collect::<Vec<_>>().join(" ");
+        for part in [
+            "!! node worker-0 does not drain: PDB legacy/till-worker-0 allows no eviction of pod legacy/till-worker-0-eda3a1596-x7k2p",
+            "(for 2 h 31 min)",
+            "oc -n legacy get pdb,pods -o wide",
+            "overdue by 1 h 10 min",
+            &format!("pool worker: 0 of {nodes} nodes updated"),
+        ] {
+            assert!(text.contains(part), "{part:?} at {size:?}:\n{}", lines.join("\n"));
+        }
+        assert!(!text.contains("left") && !text.contains("is moving to"), "{}", lines.join("\n"));
+    }
+}
+
+#[test]
+fn the_nodes_of_a_rollout_stand_in_a_table() {
+    let mut board = board(vec![plan(), begin(0, "pause pool worker"), done(0), begin(1, WAIT)]);
+    report(&mut board, 1, "…", 100, Some(&blocked_drain(60, 40)));
+    insta::assert_snapshot!(lines(&board, 9100, (79, 23)).join("\n"));
 }
 
 #[test]
@@ -138,24 +220,39 @@ fn trouble_is_marked_and_explained() {
     check(
         &board(vec![begin(0, "pause pool worker"), retry]),
         40,
-        (50, 12),
+        (60, 12),
         &[
-            "eus-update  run …abababababab                 40 s",
-            " ! pause pool worker                          30 s",
-            "     attempt 1 failed; next in 35 s",
-            "     the pool changed meanwhile",
+            ("eus-update to 4.18  run abababab  cluster 5a2c0f6e", "40 s"),
+            (" ! pause pool worker", "30 s"),
+            ("   attempt 1 failed, the next one is in 35 s", ""),
+            ("   the pool changed meanwhile", ""),
         ],
     );
-    let gate = Event::GateOpened {
-        command: CommandId(0),
-        gate: "go".to_owned(),
-        text: "shall it?".to_owned(),
-        site: "eus.rs:2".to_owned(),
-    };
     check(
-        &board(vec![gate]),
+        &board(vec![gate("go")]),
         40,
-        (50, 12),
-        &["eus-update  run …abababababab                 40 s", "waiting", " ? gate go                                    30 s"],
+        (60, 12),
+        &[("eus-update to 4.18  run abababab  cluster 5a2c0f6e", "40 s"), ("waiting for approval", ""), (" ? gate go", "30 s")],
     );
+}
+
+#[test]
+fn a_person_is_needed_for_gates_parked_runs_lasting_problems_and_late_steps() {
+    let check = |board: &Board, now: i64, expect: Option<&str>| {
+        let expect = expect.map(|why| format!("eus-update abababab: {why}"));
+        assert_eq!(board.needs_person(seconds(now)), expect);
+    };
+    check(&board(vec![gate("go")]), 40, Some("waiting for approval at gate go"));
+    let parked = ParkReason::InDoubt { command: CommandId(0), summary: "kick".to_owned(), evidence: "no leader".to_owned() };
+    let parked = board(vec![begin(0, "kick"), Event::RunParked { why: parked }]);
+    assert!(parked.needs_person(seconds(40)).is_some_and(|why| why.contains("parked: ")));
+    let mut rolling = board(vec![plan(), begin(1, WAIT)]);
+    check(&rolling, 4000, None);
+    check(&rolling, 9000, None);
+    check(&rolling, 9800, Some(&format!("taking longer than its P90 estimate: {WAIT}")));
+    report(&mut rolling, 1, "…", 100, Some(&blocked_drain(4, 100)));
+    check(&rolling, 400, None);
+    let why = rolling.needs_person(seconds(800)).expect("the drain is blocked");
+    assert!(why.starts_with("eus-update abababab: stuck: node worker-0 does not drain: PDB legacy/till"), "{why}");
+    assert_eq!(rolling.needs_person(seconds(5000)), Some(why), "the words stay the same");
 }

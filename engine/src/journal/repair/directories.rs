@@ -67,7 +67,7 @@ impl Directories for RealDirectories {
         done.map_err(|errno| {
             let source = match errno {
                 Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP => io::Error::other(
-                    "this file system can't do that in one step; copy the journal to another, and repair the copy",
+                    "this file system can't do that atomically; copy the journal to another one and repair the copy",
                 ),
                 other => other.into(),
             };

@@ -67,7 +67,7 @@ impl Db {
         };
         let started = std::thread::Builder::new().name("windlass-store-opener".to_owned()).spawn(open);
         started.map_err(|e| Damaged(format!("opening it: {e}")))?;
-        opened.recv_timeout(patience).unwrap_or_else(|_| Err(Damaged(format!("opening it did not end within {patience:?}"))))
+        opened.recv_timeout(patience).unwrap_or_else(|_| Err(Damaged(format!("opening it timed out after {patience:?}"))))
     }
 
     fn open_here(path: &Path) -> Result<Self, Damaged> {

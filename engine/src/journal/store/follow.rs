@@ -1,4 +1,4 @@
-//! The store's thread: follows the log, answers reads, and makes the store anew when it is not what it should be.
+//! The store's thread: follows the log, answers reads, and rebuilds the store when it is not what it should be.
 
 use std::collections::{HashMap, HashSet};
 use std::fs;
@@ -41,7 +41,7 @@ pub(super) struct Follower {
     log_dir: PathBuf,
     shared: Arc<Shared>,
     limits: Limits,
-    /// `None` once it could not be made anew either.
+    /// `None` once it could not be rebuilt either.
     db: Option<Db>,
     heads: Heads,
     applied: u64,
@@ -149,7 +149,7 @@ impl Follower {
         let mut next = 1;
         while next <= last_seq {
             let Some(db) = &self.db else {
-                let _ = pages.send(Err("it is lost".to_owned()));
+                let _ = pages.send(Err("it can't be used".to_owned()));
                 return;
             };
             match checked_page(db, run, next, last_seq) {
@@ -175,11 +175,11 @@ impl Follower {
         }
         self.attempt(Db::flush);
         if let Some(Err(Damaged(why))) = self.db.take().map(Db::close) {
-            tracing::warn!(why, "the store did not close well; it will be made anew from the log");
+            tracing::warn!(why, "the store was not closed properly; it will be rebuilt from the log");
         }
     }
 
-    /// Does something with the store; if that fails, makes it anew.
+    /// Does something with the store; if that fails, rebuilds it.
     fn attempt<T>(&mut self, act: impl FnOnce(&Db) -> Result<T, Damaged>) -> Option<T> {
         match act(self.db.as_ref()?) {
             Ok(value) => Some(value),
@@ -197,7 +197,7 @@ impl Follower {
                     self.applied = applied;
                 }
             }
-            Ok(None) => self.lose("the log ends before what was made durable"),
+            Ok(None) => self.lose("the log ends before its last durable record"),
             Err(Stopped::Log(error)) => self.lose(&error.to_string()),
             Err(Stopped::Chunk(damaged)) => self.rebuild(&damaged),
         }
@@ -261,7 +261,7 @@ impl Follower {
         let Some(checkpoint) = db.checkpoint()? else { return Ok(()) };
         let durable = self.shared.durable().global;
         if checkpoint.global > durable {
-            let lost = format!("records {} to {} are in it and no longer in the log", durable + 1, checkpoint.global);
+            let lost = format!("the log no longer has records {} to {}", durable + 1, checkpoint.global);
             return Err(Damaged(format!("it was ahead of the log: {lost}")));
         }
         let heads = db.heads()?;
@@ -269,14 +269,14 @@ impl Follower {
             self.heads.insert(*head);
         }
         if !self.heads.complete(checkpoint.global) {
-            return Err(Damaged("its heads do not add up".to_owned()));
+            return Err(Damaged("its index is inconsistent".to_owned()));
         }
         if checkpoint.global <= FULL_CHECK_RECORDS {
             check_all(db, &self.heads, checkpoint.global)?;
         }
         match scan::record_at(self.log_dir.clone(), checkpoint.begins) {
             Ok(Some((header, hash))) if header.global == checkpoint.global && hash == checkpoint.hash => {}
-            Ok(_) | Err(_) => return Err(Damaged("it was made from another log".to_owned())),
+            Ok(_) | Err(_) => return Err(Damaged("it belongs to another log".to_owned())),
         }
         self.applied = checkpoint.global;
         self.scan = Scanner::new(self.log_dir.clone(), checkpoint.ends);
@@ -285,15 +285,15 @@ impl Follower {
         Ok(())
     }
 
-    /// Makes the store anew while the worker goes on.
+    /// Rebuilds the store while the worker goes on.
     fn rebuild(&mut self, damaged: &Damaged) {
-        tracing::warn!(why = damaged.0, "the store is damaged; it is made anew from the log");
+        tracing::warn!(why = damaged.0, "the store is damaged; rebuilding it from the log");
         self.abandon();
         self.start_over();
     }
 
     fn lose(&mut self, why: &str) {
-        tracing::error!(why, "the store can't follow the log; runs are read from the log");
+        tracing::error!(why, "the store can't be updated; runs are read from the log");
         self.abandon();
     }
 
@@ -347,11 +347,11 @@ fn checked_page(db: &Db, run: RunId, from: u64, last_seq: u64) -> Result<Vec<Vec
     let wanted = usize::try_from(last_seq - from + 1).map_or(CHUNK_RECORDS, |left| left.min(CHUNK_RECORDS));
     let page = db.page(run, from, wanted)?;
     if page.len() < wanted {
-        return Err(Damaged(format!("events of run {run} are missing from {} on", from + page.len() as u64)));
+        return Err(Damaged(format!("run {run:#} has no event {}", from + page.len() as u64)));
     }
     for (seq, (found, bytes)) in (from..).zip(&page) {
         if *found != seq || !is_event(bytes, run, seq) {
-            return Err(Damaged(format!("event {seq} of run {run} is damaged")));
+            return Err(Damaged(format!("event {seq} of run {run:#} is damaged")));
         }
     }
     Ok(page.into_iter().map(|(_, bytes)| bytes).collect())

@@ -229,7 +229,7 @@ fn an_event_that_no_step_can_raise_is_damage_with_its_place() {
     let [first, ..] = known().map(|(text, _)| text);
     lay_down(dir.path(), &[(0, &[first]), (0, &[first, r#"{"TimerFired":{"command":3}}"#, first])]);
     let second = segment::SEGMENT_HEADER_BYTES + FRAME_HEADER_BYTES + first.len();
-    let detail = "its event does not decode: it has no `timer`";
+    let detail = "its event can't be decoded: it has no `timer`";
     let damage =
         Damage { record: 3, segment: segment::name(2), offset: second as u64, detail: detail.to_owned(), at_tail: false };
     let report = verify(dir.path()).unwrap();
@@ -255,7 +255,7 @@ fn formats_do_not_go_back() {
     lay_down(dir.path(), &[(0, &[first]), (1, &[first]), (0, &[first])]);
     let damage = verify(dir.path()).unwrap().damage.unwrap();
     assert_eq!((damage.record, damage.segment.as_str()), (3, "00000003.seg"));
-    assert_eq!(damage.detail, "the segment has format 0, behind one of format 1");
+    assert_eq!(damage.detail, "the segment has format 0, after one of format 1");
 }
 
 /// The mirror of an old journal, brought up to date by a new build. Seen to fail with an old segment appended to.

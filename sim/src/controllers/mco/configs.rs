@@ -43,7 +43,7 @@ pub(super) fn collect(cx: &Cx<'_>, pool_uid: &Value) {
     let owned = |mc: &Value| mc.pointer("/metadata/ownerReferences/0/uid") == Some(pool_uid);
     for config in cx.store.list(&MACHINECONFIGS).iter().filter(|mc| owned(mc)) {
         if cx.store.delete(&MACHINECONFIGS, None, name(config), &Preconditions::default()).is_err() {
-            tracing::debug!(config = name(config), "a rendered config was gone already");
+            tracing::debug!(config = name(config), "a rendered config was already gone");
         }
     }
 }

@@ -100,7 +100,7 @@ fn evict(cx: &Cx<'_>, (ns, pod_name): &PodKey, pod: &Pod) {
         [..] => return,
     }
     if cx.store.delete(&PODS, Some(ns), pod_name, &Preconditions::default()).is_err() {
-        tracing::debug!(ns, pod_name, "an evicted pod was gone already");
+        tracing::debug!(ns, pod_name, "an evicted pod was already gone");
     }
 }
 

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::controllers::Cx;
+use crate::controllers::node_facts::NodeFacts;
 use crate::store::resources::{MACHINEOSBUILDS, MACHINEOSCONFIGS};
 use crate::world::image_mode::build_name;
 use crate::world::json::{annotate, annotation, condition_is, name, text};
@@ -35,8 +36,8 @@ impl Image {
     }
 
     /// Whether a node was told to run it. A node that leaves image mode still names the image that it had.
-    pub(super) fn is_desired_by(&self, node: &Value) -> bool {
-        let desired = annotation(node, &mco("desiredImage"));
+    pub(super) fn is_desired_by(&self, node: &NodeFacts) -> bool {
+        let desired = node.desired_image.as_str();
         match self {
             Self::Plain => desired.is_empty(),
             Self::Building => false,

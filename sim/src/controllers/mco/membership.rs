@@ -51,6 +51,12 @@ impl Membership {
         }
         touched
     }
+
+    /// The nodes of a pool by name.
+    pub(super) fn nodes_of<'a>(&'a self, pool: &'a str) -> impl Iterator<Item = &'a str> {
+        let homes = self.homes.iter().flatten();
+        homes.filter(move |(_, home)| *home == pool).map(|(node, _)| node.as_str())
+    }
 }
 
 /// Whether a pool's status counts the nodes that it has.

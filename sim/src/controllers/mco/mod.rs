@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use super::ledger::Disruption;
 use super::mirror::News;
+use super::node_facts::NodeFacts;
 use super::{Controller, Cx, earlier};
 use crate::rng::Rng;
 use crate::store::resources::{
@@ -218,7 +219,7 @@ impl Mco {
         if text(pool, "/spec/configuration/name").is_empty() {
             return;
         }
-        let nodes = pool::nodes_of(&pools, pool_name, &cx.mirror.nodes);
+        let nodes: Vec<&NodeFacts> = self.membership.nodes_of(pool_name).filter_map(|node| cx.mirror.facts.get(node)).collect();
         let image = Image::of_pool(cx, pool);
         let lists_certificates = release(cx).ordinal() >= CERTIFICATES_SINCE;
         cx.modify(&MACHINECONFIGPOOLS, None, pool_name, |p| {

@@ -4,7 +4,6 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
 use crate::controllers::Cx;
-use crate::controllers::gates::kubelet_minor;
 use crate::store::resources::{CLUSTEROPERATORS, MACHINECONFIGPOOLS, MACHINECONFIGS};
 use crate::world::graph::{Release, kubernetes, ordinal, parse};
 use crate::world::json::{Said, condition, condition_is, name, set_condition, text};
@@ -161,7 +160,7 @@ fn upgradeable(cx: &Cx<'_>, pools: &[&Value], running: u64) -> Said {
         return Said::new("True", "AsExpected", "");
     }
     let control_plane = kubernetes(running);
-    let oldest = cx.mirror.nodes.values().filter_map(|n| kubelet_minor(n)).min().unwrap_or(control_plane);
+    let oldest = cx.mirror.facts.values().filter_map(|node| node.kubelet).min().unwrap_or(control_plane);
     match control_plane.saturating_sub(oldest) {
         0 => Said::new("True", "AsExpected", ""),
         skew if skew <= SUPPORTED_SKEW => Said::new(

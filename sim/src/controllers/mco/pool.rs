@@ -1,14 +1,13 @@
 //! Which nodes a pool has, which of them may be updated next, and what its status says.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
-use super::image::{self, Image};
-use crate::world::json::{Said, annotation, condition_is, cordoned, label, name, node_ready, selects, set_condition, text};
-use crate::world::nodes::mco;
+use super::image::Image;
+use crate::controllers::node_facts::NodeFacts;
+use crate::world::json::{Said, condition_is, name, selects, set_condition, text};
 use crate::world::pools::spell_out_conditions;
 use crate::world::windows::is_windows;
 
@@ -39,11 +38,6 @@ pub(super) fn pool_of<'a>(pools: &'a [Arc<Value>], node: &Value) -> Option<&'a s
     }
 }
 
-/// The nodes of a pool.
-pub(super) fn nodes_of<'a>(pools: &[Arc<Value>], pool: &str, nodes: &'a BTreeMap<String, Arc<Value>>) -> Vec<&'a Value> {
-    nodes.values().map(|n| &**n).filter(|n| pool_of(pools, n) == Some(pool)).collect()
-}
-
 /// How many nodes of a pool of this size may be unavailable: at least one.
 pub(super) fn max_unavailable(pool: &Value, size: usize) -> usize {
     let limit = match &pool["spec"]["maxUnavailable"] {
@@ -56,45 +50,37 @@ pub(super) fn max_unavailable(pool: &Value, size: usize) -> usize {
     limit.unwrap_or(1).max(1)
 }
 
-fn done(node: &Value) -> bool {
-    annotation(node, &mco("state")) == "Done"
-        && annotation(node, &mco("currentConfig")) == annotation(node, &mco("desiredConfig"))
-        && image::is_done(node)
-}
-
-fn available(node: &Value) -> bool {
-    node_ready(node) && !cordoned(node) && done(node)
-}
-
-fn updated(node: &Value, target: &str, image: &Image) -> bool {
-    done(node) && annotation(node, &mco("currentConfig")) == target && image.is_desired_by(node)
+fn updated(node: &NodeFacts, target: &str, image: &Image) -> bool {
+    node.done && node.current_config == target && image.is_desired_by(node)
 }
 
 /// The nodes to update next: by zone, then oldest first, within the budget that cordoned and NotReady nodes eat, too.
 pub(super) fn candidates(
-    nodes: &[&Value],
+    nodes: &[&NodeFacts],
     (target, image): (&str, &Image),
     allowed: usize,
     busy: impl Fn(&str) -> bool,
 ) -> Vec<String> {
-    let wants = |node: &Value| annotation(node, &mco("desiredConfig")) != target || !image.is_desired_by(node);
-    let unavailable = nodes.iter().filter(|n| busy(name(n)) || !available(n)).count();
-    let mut waiting: Vec<&&Value> = nodes.iter().filter(|n| !busy(name(n)) && available(n) && wants(n)).collect();
-    waiting.sort_by_key(|n| {
-        (label(n, "topology.kubernetes.io/zone").unwrap_or_default(), text(n, "/metadata/creationTimestamp"), name(n))
-    });
-    waiting.into_iter().take(allowed.saturating_sub(unavailable)).map(|n| name(n).to_owned()).collect()
+    let wants = |node: &NodeFacts| node.desired_config != target || !image.is_desired_by(node);
+    let (free, taken): (Vec<&NodeFacts>, Vec<&NodeFacts>) = nodes.iter().partition(|n| n.is_available() && !busy(&n.name));
+    let room = allowed.saturating_sub(taken.len());
+    if room == 0 {
+        return vec![];
+    }
+    let mut waiting: Vec<&NodeFacts> = free.into_iter().filter(|n| wants(n)).collect();
+    waiting.sort_by_key(|n| (&n.turn, &n.name));
+    waiting.into_iter().take(room).map(|n| n.name.clone()).collect()
 }
 
 /// Writes what a pool says of its nodes.
-pub(super) fn write_status(pool: &mut Value, nodes: &[&Value], image: &Image, now: DateTime<Utc>) {
+pub(super) fn write_status(pool: &mut Value, nodes: &[&NodeFacts], image: &Image, now: DateTime<Utc>) {
     let target = text(pool, "/spec/configuration/name").to_owned();
     let paused = pool["spec"]["paused"] == true;
-    let count = |f: &dyn Fn(&Value) -> bool| nodes.iter().filter(|n| f(n)).count();
+    let count = |f: &dyn Fn(&NodeFacts) -> bool| nodes.iter().filter(|n| f(n)).count();
     let updated_count = count(&|n| updated(n, &target, image));
-    let ready = count(&|n| updated(n, &target, image) && node_ready(n) && !cordoned(n));
-    let unavailable = count(&|n| !available(n));
-    let failing: Vec<&&Value> = nodes.iter().filter(|n| annotation(n, &mco("state")) == "Degraded").collect();
+    let ready = count(&|n| updated(n, &target, image) && n.ready && !n.cordoned);
+    let unavailable = count(&|n| !n.is_available());
+    let failing: Vec<(&str, &str)> = nodes.iter().filter_map(|n| Some((n.name.as_str(), n.failure.as_deref()?))).collect();
     let settled = updated_count == nodes.len() && ready == nodes.len() && unavailable == 0;
     let generation = pool["metadata"]["generation"].clone();
     let status = &mut pool["status"];
@@ -112,8 +98,7 @@ pub(super) fn write_status(pool: &mut Value, nodes: &[&Value], image: &Image, no
         (false, true) => (Said::no(), Said::new("False", "", format!("Pool is paused; will not update to {target}"))),
         (false, false) => (Said::no(), Said::new("True", "", format!("All nodes are updating to MachineConfig {target}"))),
     };
-    let reports: Vec<String> =
-        failing.iter().map(|n| format!("Node {} is reporting: \"{}\"", name(n), annotation(n, &mco("reason")))).collect();
+    let reports: Vec<String> = failing.iter().map(|(node, why)| format!("Node {node} is reporting: \"{why}\"")).collect();
     let node_degraded = if failing.is_empty() {
         Said::no()
     } else {
@@ -136,18 +121,19 @@ pub(super) fn show_degraded(pool: &mut Value, now: DateTime<Utc>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::world::nodes::mco;
 
-    fn node(name: &str, zone: &str, config: &str, ready: bool, cordoned: bool) -> Value {
-        json!({
+    fn node(name: &str, zone: &str, config: &str, ready: bool, cordoned: bool) -> NodeFacts {
+        NodeFacts::read(&json!({
             "metadata": { "name": name, "creationTimestamp": "2025-01-01T00:00:00Z", "labels": { "topology.kubernetes.io/zone": zone },
                 "annotations": { mco("currentConfig"): config, mco("desiredConfig"): config, mco("state"): "Done" } },
             "spec": { "unschedulable": cordoned },
             "status": { "conditions": [{ "type": "Ready", "status": if ready { "True" } else { "Unknown" } }] },
-        })
+        }))
     }
 
-    fn check(nodes: &[Value], allowed: usize, expected: &[&str]) {
-        let nodes: Vec<&Value> = nodes.iter().collect();
+    fn check(nodes: &[NodeFacts], allowed: usize, expected: &[&str]) {
+        let nodes: Vec<&NodeFacts> = nodes.iter().collect();
         assert_eq!(candidates(&nodes, ("r1", &Image::Plain), allowed, |_| false), expected);
     }
 

@@ -118,7 +118,7 @@ impl World {
     /// Puts into a directory what a membership that ended left there.
     pub(super) fn leave_files(&mut self, directory: &std::path::Path, address: Ipv4Addr) {
         if let Err(error) = std::fs::create_dir_all(directory) {
-            tracing::warn!(%error, "no place for stale files");
+            tracing::warn!(%error, "failed to write stale files");
         }
         for database in Database::BOTH {
             let (id, cluster) = (self.rng.uuid(), self.rng.uuid());
@@ -273,15 +273,15 @@ impl World {
             State::Runs(_) => {}
         }
         if self.suspended.contains(pod) {
-            return Health::Unready("the health check does not end".to_owned());
+            return Health::Unready("the health check hangs".to_owned());
         }
         let ill = Database::BOTH.into_iter().find_map(|database| {
             let server = self.servers.get(&database).and_then(|servers| servers.get(pod));
             let says = match server {
-                None => "does not run",
+                None => "is not running",
                 Some(server) if server.disk.left => "unknown cluster",
                 Some(server) if server.is_joining() || server.retrying => membership(server),
-                Some(server) if !server.has_leader(self.now) => "knows no leader",
+                Some(server) if !server.has_leader(self.now) => "has no leader",
                 Some(_) => return None,
             };
             Some(format!("{}: {says}", database.schema()))

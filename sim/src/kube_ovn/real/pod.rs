@@ -64,7 +64,7 @@ impl Pod {
         let working = Arc::clone(&state);
         let thread = thread::Builder::new().name("ovn-central".to_owned()).spawn(move || working.run(&asked));
         if let Err(error) = &thread {
-            state.set(Health::Ended(format!("no thread: {error}")));
+            state.set(Health::Ended(format!("can't start a thread: {error}")));
         }
         Self { state, asks: Some(asks), thread: thread.ok() }
     }

@@ -36,7 +36,7 @@ pub(super) fn start(
         return Err(format!("ERROR! host ip {} not in env NODE_IPS {}", member.address, all.join(",")));
     }
     let failed = |what: &str, error: std::io::Error| format!("{what}: {error}");
-    fs::create_dir_all(&place.data).map_err(|error| failed("/etc/ovn can't be made", error))?;
+    fs::create_dir_all(&place.data).map_err(|error| failed("can't create /etc/ovn", error))?;
     for database in Database::BOTH {
         drop_hopeless(&place.file(database), settings);
     }

@@ -102,7 +102,7 @@ impl Drop for Server {
 
 /// A status is read for people here, not for decisions: whoever decides has a parser of its own.
 fn judge(status: &str) -> Condition {
-    let line = |key: &str| status.lines().find_map(|line| line.strip_prefix(key)).unwrap_or("not told").trim();
+    let line = |key: &str| status.lines().find_map(|line| line.strip_prefix(key)).unwrap_or("not reported").trim();
     let servers = status.lines().skip_while(|line| *line != "Servers:").skip(1).filter(|line| !line.trim().is_empty()).count();
     match (line("Status:"), line("Leader:")) {
         ("cluster member", "unknown") => Condition::Unwell("no leader is known".to_owned()),

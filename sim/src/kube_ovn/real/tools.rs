@@ -29,7 +29,9 @@ pub fn missing() -> Option<String> {
         Some(format!("the file {}", schema.display()))
     };
     let what = program.or_else(schema)?;
-    Some(format!("{what} is not here: it comes with Debian's packages ovn-central and util-linux (apt-get install ovn-central)"))
+    Some(format!(
+        "{what} is missing: install the Debian packages ovn-central and util-linux (apt-get install ovn-central util-linux)"
+    ))
 }
 
 pub(super) fn find(name: &str) -> Option<PathBuf> {
@@ -48,7 +50,7 @@ pub(super) fn schema(database: Database) -> PathBuf {
 
 /// A program that is killed when the thread that starts it ends, whatever becomes of this process.
 pub(super) fn tethered(program: &str) -> io::Result<Command> {
-    let find = |name: &str| find(name).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("{name} is not here")));
+    let find = |name: &str| find(name).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("{name} is not installed")));
     let mut command = Command::new(find("setpriv")?);
     command.args(["--pdeathsig", "KILL", "--"]).arg(find(program)?).stdin(Stdio::null());
     Ok(command)
@@ -71,7 +73,7 @@ pub(super) fn run(mut command: Command, limit: Duration) -> io::Result<Output> {
     match status? {
         // Ended by a signal: as a shell would say it.
         Some(status) => Ok(Output { stdout, stderr, code: status.code().unwrap_or(128 + status.signal().unwrap_or(0)) }),
-        None => Err(io::Error::new(io::ErrorKind::TimedOut, format!("it did not end within {} s", limit.as_secs()))),
+        None => Err(io::Error::new(io::ErrorKind::TimedOut, format!("it did not finish within {} s", limit.as_secs()))),
     }
 }
 

@@ -72,13 +72,13 @@ pub enum SnapshotError {
         source: std::io::Error,
     },
     /// The file is too large.
-    #[error("read the snapshot {}: it has more than {MAX_BYTES} bytes; leave pods of idle namespaces out", path.display())]
+    #[error("read the snapshot {}: it has more than {MAX_BYTES} bytes; remove the pods of idle namespaces", path.display())]
     TooLarge {
         /// The file.
         path: PathBuf,
     },
     /// The file is not YAML, or not a snapshot.
-    #[error("read the snapshot {}: it is none, or was edited: {message}; `windlass snapshot > FILE` writes one", path.display())]
+    #[error("read the snapshot {}: not a snapshot, or edited by hand: {message}; `windlass snapshot > FILE` writes one", path.display())]
     Parse {
         /// The file.
         path: PathBuf,
@@ -86,7 +86,7 @@ pub enum SnapshotError {
         message: String,
     },
     /// An object that is not well-formed, or that is missing.
-    #[error("use the snapshot {}: {message}; mend it, or take it again with `windlass snapshot`", path.display())]
+    #[error("use the snapshot {}: {message}; fix it, or write a new one with `windlass snapshot`", path.display())]
     Content {
         /// The file.
         path: PathBuf,
@@ -111,8 +111,9 @@ impl Snapshot {
         if text.len() as u64 > MAX_BYTES {
             return Err(SnapshotError::TooLarge { path: path.into() });
         }
-        let text = String::from_utf8(text).map_err(|e| e.utf8_error().to_string());
-        let parsed = text.and_then(|text| Self::parse(&text));
+        // UTF-16, too, as PowerShell writes what a command prints.
+        let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&text);
+        let parsed = if is_malformed { Err("it is not UTF-8".to_owned()) } else { Self::parse(&text) };
         let snapshot = parsed.map_err(|message| SnapshotError::Parse { path: path.into(), message })?;
         snapshot.check().map_err(|message| SnapshotError::Content { path: path.into(), message })?;
         Ok(snapshot)
@@ -131,26 +132,27 @@ impl Snapshot {
     pub fn check(&self) -> Result<(), String> {
         check_header(&self.windlass, u64::from(self.format))?;
         if self.objects.len() > MAX_OBJECTS {
-            return Err(format!("it has {} objects, and at most {MAX_OBJECTS} are read", self.objects.len()));
+            return Err(format!("it has {} objects, over the limit of {MAX_OBJECTS}", self.objects.len()));
         }
         if !YEARS.contains(&self.taken.year()) {
-            return Err(format!("it was taken {}, when there was no such cluster", self.taken.to_rfc3339()));
+            return Err(format!("it can't have been taken at {}", self.taken.to_rfc3339()));
         }
         let mut seen = BTreeMap::new();
         for (index, object) in self.objects.iter().enumerate() {
             let key = check_object(index, object)?;
             if let Some(first) = seen.insert(key, index) {
-                return Err(format!("objects[{index}] is objects[{first}] again: {}", told(object)));
+                return Err(format!("objects[{index}] is a duplicate of objects[{first}]: {}", told(object)));
             }
         }
         let replicas = self.objects.iter().filter_map(|object| object["spec"]["replicas"].as_u64());
         let replicas = replicas.fold(0, u64::saturating_add);
         if replicas > MAX_OBJECTS as u64 {
-            return Err(format!("its objects ask for {replicas} replicas, and at most {MAX_OBJECTS} are made"));
+            return Err(format!("its objects have {replicas} replicas, over the limit of {MAX_OBJECTS}"));
         }
         let version = self.one("ClusterVersion").ok_or("it has no ClusterVersion")?;
         let at = text(version, "/status/desired/version");
-        super::graph::release(at).ok_or_else(|| format!("status.desired.version of its ClusterVersion is {at:?}, no release"))?;
+        super::graph::release(at)
+            .ok_or_else(|| format!("status.desired.version of its ClusterVersion is {at:?}, which is not a release"))?;
         for pool in ["master", "worker"] {
             if !self.of("MachineConfigPool").any(|object| name(object) == pool) {
                 return Err(format!("it has no MachineConfigPool {pool}"));
@@ -158,7 +160,7 @@ impl Snapshot {
         }
         let masters = self.nodes_by_pool().into_iter().find(|(pool, _)| pool == "master");
         if masters.is_none_or(|(_, nodes)| nodes.is_empty()) {
-            return Err("none of its nodes is in the pool master".to_owned());
+            return Err("its pool master has no nodes".to_owned());
         }
         Ok(())
     }
@@ -289,10 +291,10 @@ pub(crate) fn check_format(document: &Value) -> Result<(), String> {
 
 fn check_header(mark: &str, format: u64) -> Result<(), String> {
     if mark != MARK {
-        return Err(format!("it says windlass: {mark:?} where {MARK:?} belongs"));
+        return Err(format!("its field windlass is {mark:?}, not {MARK:?}"));
     }
     if format != u64::from(FORMAT) {
-        return Err(format!("it has format {format}, and this windlass reads format {FORMAT}"));
+        return Err(format!("it has format {format}, but this windlass supports format {FORMAT}"));
     }
     Ok(())
 }
@@ -325,7 +327,7 @@ fn told(object: &Value) -> String {
 fn check_object(index: usize, object: &Value) -> Result<(String, String, String), String> {
     let field = |at: &str, path: &str| match object.pointer(at).and_then(Value::as_str).filter(|text| !text.is_empty()) {
         Some(found) => Ok(found.to_owned()),
-        None => Err(format!("objects[{index}] ({}): {path} is missing or no text", text(object, "/kind"))),
+        None => Err(format!("objects[{index}] ({}): {path} is missing or not a string", text(object, "/kind"))),
     };
     field("/apiVersion", "apiVersion")?;
     let kind = field("/kind", "kind")?;
@@ -334,7 +336,7 @@ fn check_object(index: usize, object: &Value) -> Result<(String, String, String)
     let namespace = if namespaced { field("/metadata/namespace", "metadata.namespace")? } else { String::new() };
     let listed = |at: &str, path: &str| match object.pointer(at) {
         None | Some(Value::Object(_)) => Ok(()),
-        Some(_) => Err(format!("objects[{index}] ({}): {path} is no mapping", told(object))),
+        Some(_) => Err(format!("objects[{index}] ({}): {path} is not a mapping", told(object))),
     };
     for (at, path) in [("/metadata/labels", "metadata.labels"), ("/metadata/annotations", "metadata.annotations")] {
         listed(at, path)?;

@@ -15,7 +15,7 @@ impl Snapshot {
     pub fn notes(&self) -> Vec<String> {
         let mut notes: Vec<String> = self.unread.iter().map(|what| unread(what)).collect();
         if self.graph.is_none() {
-            notes.push("the update service's answers are made up from the version".to_owned());
+            notes.push("the update graph is not in the snapshot; it is generated from the version".to_owned());
         }
         notes.extend(self.foreign());
         notes.extend(self.version());
@@ -36,12 +36,12 @@ impl Snapshot {
         let mut notes = vec![];
         if self.is_updating() {
             notes.push(format!(
-                "an update was under way; the rehearsal starts with {} in place",
+                "an update was in progress; the rehearsal starts with {} installed",
                 text(version, "/status/desired/version")
             ));
         }
         if !text(version, "/spec/upstream").is_empty() {
-            notes.push("the cluster asks an update server of its own, which is not simulated".to_owned());
+            notes.push("the cluster uses its own update service, which is not simulated".to_owned());
         }
         notes
     }
@@ -56,7 +56,7 @@ impl Snapshot {
             notes.push(format!("cluster operators that are not simulated are left out: {}", more.join(", ")));
         }
         if !fewer.is_empty() && !here.is_empty() {
-            notes.push(format!("cluster operators that the cluster lacks are simulated all the same: {}", fewer.join(", ")));
+            notes.push(format!("cluster operators that are simulated, but not in the snapshot: {}", fewer.join(", ")));
         }
         notes
     }
@@ -67,14 +67,12 @@ impl Snapshot {
             let pool_name = name(pool);
             let (wanted, has) = (text(pool, "/spec/configuration/name"), text(pool, "/status/configuration/name"));
             if wanted != has && pool["spec"]["paused"] != true {
-                notes.push(format!(
-                    "pool {pool_name} was on its way to another configuration; the rehearsal begins with it settled"
-                ));
+                notes.push(format!("pool {pool_name} was being updated; the rehearsal starts with the pool up to date"));
             }
             let selector = &pool["spec"]["machineConfigSelector"];
             if !matches!(pool_name, "master" | "worker") && !selector.is_null() && !is_usual_selector(selector, pool_name) {
                 notes.push(format!(
-                    "pool {pool_name} selects machine configs by a rule of its own; simulated as worker's and its own"
+                    "pool {pool_name} has a custom machineConfigSelector; simulated with the configs of worker and its own"
                 ));
             }
         }
@@ -93,10 +91,10 @@ impl Snapshot {
         let down: Vec<&str> = self.of("Node").filter(|n| !condition_is(n, "Ready", "True")).map(name).collect();
         let mut notes = vec![];
         if !homeless.is_empty() {
-            notes.push(format!("nodes of no pool are left out: {}", homeless.join(", ")));
+            notes.push(format!("nodes without a pool are left out: {}", homeless.join(", ")));
         }
         if !down.is_empty() {
-            notes.push(format!("nodes that were not ready stay so until they are rebooted: {}", down.join(", ")));
+            notes.push(format!("nodes that were not ready stay not ready until they reboot: {}", down.join(", ")));
         }
         notes
     }
@@ -105,7 +103,9 @@ impl Snapshot {
         let mut notes = vec![];
         let sets = self.of("StatefulSet").count();
         if sets > 0 {
-            notes.push(format!("{sets} stateful sets are simulated as replica sets: their pods come back without their order"));
+            notes.push(format!(
+                "{sets} stateful sets are simulated as replica sets: their pods are recreated in no particular order"
+            ));
         }
         let real: BTreeSet<&str> = self.of("Node").map(name).collect();
         let (mut lost, mut strange) = (vec![], BTreeMap::<&str, usize>::new());
@@ -120,10 +120,10 @@ impl Snapshot {
             }
         }
         if let Some(first) = lost.first() {
-            notes.push(format!("{} pods that are on no node are left out, among them {first}", lost.len()));
+            notes.push(format!("{} pods without a node are left out, e.g. {first}", lost.len()));
         }
         for (owner, pods) in strange {
-            notes.push(format!("{pods} pods of {owner} objects do not come back once they are evicted"));
+            notes.push(format!("{pods} pods of {owner} objects are not recreated after an eviction"));
         }
         notes
     }
@@ -133,17 +133,17 @@ impl Snapshot {
 const MISSING: [(&str, &str); 4] = [
     (
         "replicasets",
-        "pods of Deployments do not come back once they are evicted, so a budget may hold a drain that the real cluster gets through",
+        "pods of Deployments are not recreated after an eviction, so a budget may block drains that succeed on the real cluster",
     ),
-    ("statefulsets", "pods of StatefulSets do not come back once they are evicted"),
+    ("statefulsets", "pods of StatefulSets are not recreated after an eviction"),
     ("poddisruptionbudgets", "no drain waits for a budget"),
-    ("pods", "nodes drain at once"),
+    ("pods", "nodes drain immediately"),
 ];
 
 fn unread(what: &str) -> String {
     let plural = what.split(' ').next().unwrap_or_default();
     let effect = MISSING.iter().find(|(kind, _)| *kind == plural).map_or_else(String::new, |(_, effect)| format!(": {effect}"));
-    format!("the snapshot lacks what could not be read: {what}{effect}; `windlass rbac snapshot` prints the permissions")
+    format!("{what} could not be read for the snapshot{effect}; `windlass rbac snapshot` prints the permissions")
 }
 
 fn is_usual_selector(selector: &Value, pool: &str) -> bool {

@@ -79,7 +79,7 @@ fn a_whole_cluster_may_be_changed() {
     let report = judge(&remove("node-3"), &scene(&WHOLE));
     lines(&report.blockers, &[]);
     let outage = |database: &str| {
-        format!("2 of the members of the {database} database are left: while each of them restarts, nothing can")
+        format!("2 members of the {database} database will be left: each time one of them restarts, nothing can")
     };
     lines(&report.warnings, &[&outage("northbound"), &outage("southbound")]);
     let leaving = report.leaving.unwrap();
@@ -92,9 +92,10 @@ fn a_whole_cluster_may_be_changed() {
     let report = judge(&replace("node-1", "node-4"), &scene(&WHOLE));
     lines(&report.blockers, &[]);
     assert_eq!(report.joining, Some(address(4)));
-    let first = "172.18.0.3 is the first of NODE_IPS";
+    let first = "172.18.0.3 is the first in NODE_IPS";
     assert!(report.warnings.iter().any(|line| line.starts_with(first)), "{:?}", report.warnings);
-    let leads = "172.18.0.3 leads the southbound database: when it is out, nothing can be written until another is elected, up to 10000 ms";
+    let leads = "172.18.0.3 leads the southbound database: once it is removed, nothing can be written until a new leader is \
+                 elected, up to 10000 ms";
     assert!(report.warnings.iter().any(|line| line == leads), "{:?}", report.warnings);
 
     let report = judge(&replace("node-3", "node-3"), &scene(&WHOLE));
@@ -103,10 +104,10 @@ fn a_whole_cluster_may_be_changed() {
 
     let report = judge(&add("node-4"), &scene(&WHOLE));
     lines(&report.blockers, &[]);
-    lines(&report.warnings, &["4 members, an even number, survive no more losses than 3"]);
+    lines(&report.warnings, &["4 members, an even number, survive no more failures than 3"]);
     let report = judge(&CheckCentral { add_first: true, ..replace("node-3", "node-4") }, &scene(&WHOLE));
     lines(&report.blockers, &[]);
-    assert!(report.warnings.iter().any(|line| line.contains("not the vendor's order")), "{:?}", report.warnings);
+    assert!(report.warnings.iter().any(|line| line.contains("not the order that the vendor documents")), "{:?}", report.warnings);
 }
 
 #[test]
@@ -117,8 +118,8 @@ fn a_dead_member_may_go_if_the_others_are_whole() {
         assert!(report.leaving.is_some());
     }
     let report = judge(&remove("node-3"), &scene(&[Is::Leading, Is::Following, Is::Silent]));
-    let by = "172.18.0.5 (3333) in the northbound database does not answer: pod ovn-central-3: no answer within 10 s; it is taken out by its \
-              raft address tcp:[172.18.0.5]:6643";
+    let by = "172.18.0.5 (3333) in the northbound database does not answer: pod ovn-central-3: no answer within 10 s; it is \
+              removed by its raft address tcp:[172.18.0.5]:6643";
     assert!(report.warnings.iter().any(|line| line == by), "{:?}", report.warnings);
     assert_eq!(report.leaving.unwrap().servers[0].id, None);
 }
@@ -133,23 +134,23 @@ fn everything_that_forbids_a_change_is_named() {
         look
     };
     let whole = scene(&WHOLE);
-    let (sets, remove_3, add_4) = ("the sets that name the members differ", remove("node-3"), add("node-4"));
+    let (sets, remove_3, add_4) = ("the lists of members do not match", remove("node-3"), add("node-4"));
     check(
         &remove("node-4"),
         &whole,
-        &["node-4 (172.18.0.6) is no member of the northbound and southbound databases:\n  NODE_IPS"],
+        &["node-4 (172.18.0.6) is not a member of the northbound and southbound databases:\n  NODE_IPS"],
     );
     check(&remove("node-9"), &whole, &["node node-9 does not exist:\n  NODE_IPS"]);
-    check(&remove("172.18.0.5"), &whole, &["172.18.0.5 is the address of node node-3: name the node (--node node-3)"]);
-    check(&remove("172.18.0.9"), &whole, &["172.18.0.9 is no member of the northbound and southbound databases:\n  NODE_IPS"]);
+    check(&remove("172.18.0.5"), &whole, &["172.18.0.5 is the address of node node-3: use the node's name (--node node-3)"]);
+    check(&remove("172.18.0.9"), &whole, &["172.18.0.9 is not a member of the northbound and southbound databases:\n  NODE_IPS"]);
     let only_one = edited(&|look| look.central.databases[1] = scene(&[Is::Leading, Is::Following]).central.databases.remove(1));
-    check(&remove_3, &only_one, &[sets, "node-3 (172.18.0.5) is no member of the southbound database"]);
+    check(&remove_3, &only_one, &[sets, "node-3 (172.18.0.5) is not a member of the southbound database"]);
     assert!(judge(&remove_3, &only_one).leaving.is_none());
     let unlabelled = edited(&|look| look.central.nodes[1].labelled = false);
     check(
         &remove_3,
         &unlabelled,
-        &["the sets that name the members differ; bring them in line first:
+        &["the lists of members do not match; fix that first:
   NODE_IPS            172.18.0.3  172.18.0.4  172.18.0.5
   labelled nodes      172.18.0.3  -           172.18.0.5
   northbound servers  172.18.0.3  172.18.0.4  172.18.0.5
@@ -158,28 +159,28 @@ fn everything_that_forbids_a_change_is_named() {
     check(
         &remove_3,
         &edited(&|look| look.central.node_ips.truncate(2)),
-        &["NODE_IPS            172.18.0.3  172.18.0.4  -\n  labelled", "3 replicas and 2 addresses"],
+        &["NODE_IPS            172.18.0.3  172.18.0.4  -\n  labelled", "3 replicas but 2 addresses"],
     );
-    check(&remove_3, &edited(&|look| look.central.replicas = 2), &["2 replicas and 3 addresses"]);
+    check(&remove_3, &edited(&|look| look.central.replicas = 2), &["2 replicas but 3 addresses"]);
     check(&remove_3, &edited(&|look| look.central.version = version_of("x:v1.16.1")), &["Kube-OVN 1.16.1 deletes the databases"]);
     let nameless = edited(&|look| look.central.version = None);
     check(&remove_3, &nameless, &[]);
-    check(&CheckCentral { add_first: true, ..replace("node-3", "node-4") }, &nameless, &["allowed only under a known version"]);
+    check(&CheckCentral { add_first: true, ..replace("node-3", "node-4") }, &nameless, &["only allowed with a known version"]);
 
     let short = |state: Is| scene(&[Is::Leading, state, Is::Following]);
     for state in [Is::Silent, Is::Lagging(5000)] {
-        let parts = ["does not let us take 172.18.0.5 out (northbound", "does not let us take 172.18.0.5 out (southbound"];
+        let parts = ["not safe to remove 172.18.0.5 (northbound", "not safe to remove 172.18.0.5 (southbound"];
         check(&remove_3, &short(state), &parts);
         check(&replace("node-3", "node-4"), &short(state), &parts);
     }
     let only = ["it is the only member", "it is the only member"];
     check(&remove("node-1"), &scene(&[Is::Leading]), &only);
-    let restart = ["does not let us restart the members one after the other (northbound", "one after the other (southbound"];
+    let restart = ["not safe to restart the members one after the other (northbound", "one after the other (southbound"];
     check(&add_4, &short(Is::Silent), &restart);
     check(&CheckCentral { add_first: true, ..replace("node-2", "node-4") }, &short(Is::Silent), &restart);
     // Of five, the guard lets one go; but with another one dead, those that stay could not be restarted.
     let five = [Is::Leading, Is::Following, Is::Following, Is::Following, Is::Silent];
-    check(&remove("node-4"), &scene(&five), &["does not let us take 172.18.0.6 out", "does not let us take 172.18.0.6 out"]);
+    check(&remove("node-4"), &scene(&five), &["not safe to remove 172.18.0.6", "not safe to remove 172.18.0.6"]);
 }
 
 #[test]
@@ -191,21 +192,25 @@ fn a_joiner_must_be_fit_and_unknown() {
     };
     check(
         &|node| node.status.conditions[0].status = Status::Unknown,
-        "node node-4, which shall join, is not ready: no reason given",
+        "node node-4, which should join, is not ready: no reason given",
     );
-    check(&|node| node.status.conditions.clear(), "node node-4, which shall join, is not ready: its kubelet says nothing");
-    check(&|node| node.status.addresses.clear(), "node node-4, which shall join, has no address");
-    check(&|node| node.status.addresses[0].address = "fd00::4".to_owned(), "has fd00::4, of another family than 172.18.0.3");
+    check(&|node| node.status.conditions.clear(), "node node-4, which should join, is not ready: its kubelet reports nothing");
+    check(&|node| node.status.addresses.clear(), "node node-4, which should join, has no address");
+    check(
+        &|node| node.status.addresses[0].address = "fd00::4".to_owned(),
+        "has fd00::4, which is not of the same IP family as 172.18.0.3",
+    );
     let labels = |node: &mut Node| node.metadata.labels = Some([("kube-ovn/role".to_owned(), "master".to_owned())].into());
-    check(&labels, "node-4, which shall join, has the label kube-ovn/role=master already");
-    lines(&judge(&add("node-9"), &scene(&WHOLE)).blockers, &["node node-9, which shall join, does not exist"]);
+    check(&labels, "node-4, which should join, already has the label kube-ovn/role=master");
+    lines(&judge(&add("node-9"), &scene(&WHOLE)).blockers, &["node node-9, which should join, does not exist"]);
     lines(
         &judge(&replace("node-3", "node-2"), &scene(&WHOLE)).blockers,
         &[
-            "node-2 (172.18.0.4), which shall join, is a member already in the northbound database, 172.18.0.4 (2222) follows: take it out first",
-            "is a member already in the southbound database",
-            "node-2 (172.18.0.4), which shall join, is in NODE_IPS already (172.18.0.3,172.18.0.4,172.18.0.5)",
-            "node-2, which shall join, has the label kube-ovn/role=master already",
+            "node-2 (172.18.0.4), which should join, is already a member in the northbound database, 172.18.0.4 (2222) follows: \
+             remove it first",
+            "is already a member in the southbound database",
+            "node-2 (172.18.0.4), which should join, is already in NODE_IPS (172.18.0.3,172.18.0.4,172.18.0.5)",
+            "node-2, which should join, already has the label kube-ovn/role=master",
         ],
     );
 }
@@ -217,13 +222,13 @@ fn outages_are_told_before() {
     let report = judge(&add("node-3"), &scene(&two));
     lines(&report.blockers, &[]);
     let outage = |database: &str| {
-        format!("the {database} database has 2 members: while each of them restarts, nothing can be written to it")
+        format!("the {database} database has 2 members: each time one of them restarts, nothing can be written to it")
     };
     lines(&report.warnings, &[&outage("northbound"), &outage("southbound")]);
     let report = judge(&remove("node-2"), &scene(&two));
     lines(&report.blockers, &[]);
     assert!(
-        report.warnings.iter().any(|line| line.starts_with("one member is left of the northbound database")),
+        report.warnings.iter().any(|line| line.starts_with("only one member of the northbound database will be left")),
         "{:?}",
         report.warnings
     );
@@ -235,7 +240,7 @@ fn a_member_without_a_node_goes_by_its_address() {
     let mut look = scene(&[Is::Leading, Is::Following, Is::Silent]);
     look.nodes.retain(|node| node.name() != "node-3");
     look.central.nodes.retain(|node| node.name.as_str() != "node-3");
-    let help = "172.18.0.5 has no node any more: `windlass start ovn-central-remove --node 172.18.0.5` takes such a member out";
+    let help = "172.18.0.5 has no node any more: `windlass start ovn-central-remove --node 172.18.0.5` removes such a member";
     let report = judge(&remove("node-3"), &look);
     lines(&report.blockers, &[help, "node node-3 does not exist"]);
     for node_ips in [3, 2] {

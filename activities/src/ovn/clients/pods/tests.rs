@@ -127,7 +127,7 @@ async fn a_pod_is_left_alone_while_another_is_missing_or_not_ready() {
         assert_eq!(said.lock().unwrap().as_slice(), [expect]);
         assert!(server.writes().is_empty());
     };
-    let alone = "pod ovs-worker-0-old on worker-0 is left alone as long as";
+    let alone = "pod ovs-worker-0-old on worker-0 is left alone while";
     waits(
         &|server| server.put(&pod("master-1", "master-1-old", "1,2", false)),
         &format!("{alone} pod ovs-master-1-old on master-1 is not ready: Running"),
@@ -137,7 +137,7 @@ async fn a_pod_is_left_alone_while_another_is_missing_or_not_ready() {
         let ends = |pod: &mut Value| pod["metadata"]["deletionTimestamp"] = json!("2026-03-01T12:00:00Z");
         server.edit(PODS, "ovs-master-0-old", ends);
     };
-    waits(&ending, &format!("{alone} pod ovs-master-0-old is ending")).await;
+    waits(&ending, &format!("{alone} pod ovs-master-0-old is terminating")).await;
     let missing = |server: &Server| server.edit(SETS, "ovs-ovn", |set| set["status"]["desiredNumberScheduled"] = json!(4));
     waits(&missing, &format!("{alone} 3 of 4 nodes have a pod")).await;
     waits(&|server| down(server, "worker-0"), "node worker-0 is not ready: pod ovs-worker-0-old would not come back").await;
@@ -176,7 +176,7 @@ async fn a_client_is_rolled_out_when_every_pod_within_reach_has_the_addresses() 
     assert_eq!(done.unwrap().evidence, "ovs-ovn: 3 pods with the new addresses are ready");
     assert_eq!(
         *said.lock().unwrap(),
-        ["ovs-ovn: 0 of 3 pods are new", "ovs-ovn: 1 of 3 pods are new", "ovs-ovn: 2 of 3 pods are new"]
+        ["ovs-ovn: 0 of 3 pods are updated", "ovs-ovn: 1 of 3 pods are updated", "ovs-ovn: 2 of 3 pods are updated"]
     );
 
     // A node that is down keeps kubectl waiting for ever, and nobody else.
@@ -184,7 +184,7 @@ async fn a_client_is_rolled_out_when_every_pod_within_reach_has_the_addresses() 
     server.put(&pod("worker-0", "worker-0-old", "1,2", false));
     server.edit(SETS, "ovs-ovn", |set| set["status"]["numberAvailable"] = json!(2));
     let done = wait().run(attempt(&cluster).0).await.unwrap();
-    let expect = "ovs-ovn: 2 pods with the new addresses are ready; not waited for what is on worker-0, not ready";
+    let expect = "ovs-ovn: 2 pods with the new addresses are ready; did not wait for pods on worker-0, which is not ready";
     assert_eq!(done.evidence, expect);
 
     server.edit(SETS, "ovs-ovn", |set| set["metadata"]["generation"] = json!(2));
@@ -212,7 +212,11 @@ async fn a_set_that_a_dead_node_holds_up_is_restarted_by_hand() {
     };
     let (done, ()) = tokio::join!(wait.run(attempt(&cluster).0), comes_up);
     let done = done.unwrap();
-    assert!(done.held_up && done.evidence.ends_with("; not waited for what is on worker-0, not ready"), "{}", done.evidence);
+    assert!(
+        done.held_up && done.evidence.ends_with("; did not wait for pods on worker-0, which is not ready"),
+        "{}",
+        done.evidence
+    );
     assert!((160..170).contains(&begun.elapsed().as_secs()), "{:?}", begun.elapsed());
     assert_eq!(stale(&server).await, ["master-1-old"]);
     let (done, ()) = tokio::join!(restart("master-1").run(attempt(&cluster).0), start_again(&server, "master-1"));
@@ -230,5 +234,5 @@ async fn a_set_that_waits_for_deletions_is_told_and_no_more() {
     let server = server("OnDelete");
     let cluster = server.cluster().await;
     let done = AwaitClient { client: set(), addresses: ips("1,2,3") }.run(attempt(&cluster).0).await.unwrap();
-    assert_eq!(done.evidence, "ovs-ovn: it is told; its pods learn it when they are deleted");
+    assert_eq!(done.evidence, "ovs-ovn: it is updated; its pods pick that up once they are deleted");
 }

@@ -27,8 +27,8 @@ async fn a_host_that_is_not_the_one_that_is_meant_is_refused() {
     assert_eq!((error.kind, error.code.as_str()), (FailureKind::Permanent, "wrong-host"));
     assert_eq!(
         error.message,
-        "node node-b is not the host at 172.18.0.6: asked for its addresses over ssh it says: 172.18.0.5, fd00::5; nothing was \
-         touched; plan again"
+        "node node-b is not the host at 172.18.0.6: over ssh it reports these addresses: 172.18.0.5, fd00::5; nothing was \
+         changed; plan again"
     );
     assert_eq!(opened(RUN, "172.18.0.5", "-oProxyCommand=x y").await.unwrap_err().code, "bad-user");
 }

@@ -8,5 +8,5 @@ use windlass_engine::RetryPolicy;
 pub(crate) const HEALTH_LIMIT: Duration = Duration::from_secs(3600);
 
 /// A wait whose time is over is looked at again a few times before a person is asked.
-pub(crate) const PATIENT: RetryPolicy =
+pub(crate) const WAIT_RETRIES: RetryPolicy =
     RetryPolicy { initial: Duration::from_secs(5), factor: 2.0, longest: Duration::from_secs(300), attempts: 4 };

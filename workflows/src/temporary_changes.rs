@@ -1,4 +1,4 @@
-//! What an update changes for its own time, and how that is given back on every ending.
+//! What an update changes temporarily, and how that is reverted on every ending.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,24 +23,33 @@ enum Reboots {
     AtOnce,
 }
 
-/// The temporary changes that are out.
+/// The temporary changes that have not been reverted yet.
 #[derive(Default)]
-pub(crate) struct Held {
+pub(crate) struct TemporaryChanges {
     pools: BTreeSet<PoolName>,
-    /// Those of them that were paused before the run.
+    /// Those of them that someone else had paused before the run.
     found_paused: BTreeSet<PoolName>,
     health_checks: BTreeSet<HealthCheckName>,
     node_health_checks: BTreeSet<HealthCheckName>,
     waves: BTreeMap<PoolName, Wave>,
-    /// What stays out on purpose, in words.
+    /// What is not reverted on purpose, in words.
     kept: Vec<String>,
+    /// How to continue once the run has ended with pools still paused.
+    again: String,
 }
 
-impl Held {
+impl TemporaryChanges {
+    /// The changes of an update that this command continues; with windows, those have to be named once more.
+    pub(crate) fn continued_by(command: &str, has_windows: bool) -> Self {
+        let windows = if has_windows { ", with the same windows" } else { "" };
+        Self { again: format!("To continue with the pools that are still paused{windows}: {command}"), ..Self::default() }
+    }
+
     /// Pauses the health checks, then every pool with nodes that the control plane does not need; those come back, smallest
-    /// first. The health checks of a single node are left alone: none of its machines could be replaced while it is away.
-    pub(crate) async fn hold_still(&mut self, ctx: &WorkflowContext) -> WorkflowResult<Vec<PoolState>> {
-        ctx.status("holding the other pools and the health checks still");
+    /// first. The health checks of a single node are left alone: none of its machines could be replaced while it is away. A pool that an
+    /// earlier run `left` paused is this run's from now on.
+    pub(crate) async fn hold_still(&mut self, ctx: &WorkflowContext, left: &[PoolName]) -> WorkflowResult<Vec<PoolState>> {
+        ctx.status("pausing the other pools and the health checks");
         let pools = if ctx.patched("pools-before-health-checks") {
             let pools = ctx.run(ListPools {}).await?;
             if !is_single_node(&pools) {
@@ -53,14 +62,31 @@ impl Held {
         };
         let pools = to_hold(pools);
         for pool in &pools {
-            ctx.hold(pool_key(&pool.name), pool_text(pool), &pool.paused)?;
+            let found_paused = pool.paused && !left.contains(&pool.name);
+            ctx.hold(pool_key(&pool.name), pool_text(pool), &found_paused)?;
             self.pools.insert(pool.name.clone());
-            if pool.paused {
+            if found_paused {
                 self.found_paused.insert(pool.name.clone());
             }
             ctx.run(PausePool { pool: pool.name.clone() }).await?;
         }
         Ok(pools)
+    }
+
+    /// Takes over the pools that an update left paused behind the control plane, whoever paused them; changes nothing on the cluster.
+    pub(crate) fn take_over(&mut self, ctx: &WorkflowContext, pools: Vec<PoolState>) -> WorkflowResult<Vec<PoolState>> {
+        let mut behind = to_hold(pools);
+        behind.retain(PoolState::waits_for_update);
+        for pool in &behind {
+            ctx.hold(pool_key(&pool.name), pool_text(pool), &false)?;
+            self.pools.insert(pool.name.clone());
+        }
+        Ok(behind)
+    }
+
+    /// Pauses the health checks alone, for pools that roll out one after the other.
+    pub(crate) async fn hold_health_checks_of_rollout(&mut self, ctx: &WorkflowContext) -> WorkflowResult<()> {
+        self.pause_health_checks(ctx, Reboots::Rolling).await
     }
 
     /// Pauses the health checks alone, for nodes that all reboot at once.
@@ -150,7 +176,7 @@ impl Held {
         Ok(())
     }
 
-    /// Leaves the health checks that this run paused as they are, on record as held, for a reason that the run's end tells.
+    /// Leaves the health checks that this run paused as they are, still on record, for a reason that the run's end tells.
     pub(crate) fn keep_health_checks(&mut self, why: &str) {
         let names: Vec<&str> = self.health_checks.iter().chain(&self.node_health_checks).map(HealthCheckName::as_str).collect();
         let names = if names.is_empty() { String::new() } else { format!(" ({})", names.join(", ")) };
@@ -159,53 +185,63 @@ impl Held {
         self.node_health_checks.clear();
     }
 
-    /// Gives back what can be given back without rebooting anything; the rest is named, and stays on record as held.
-    pub(crate) async fn give_back(&mut self, ctx: &WorkflowContext) -> WorkflowResult<Vec<String>> {
+    /// Reverts what can be reverted without rebooting anything. The rest stays on record; what the record does not say is returned.
+    async fn give_back(&mut self, ctx: &WorkflowContext) -> WorkflowResult<Vec<String>> {
         let checks = self.health_checks.len() + self.node_health_checks.len();
         if !self.pools.is_empty() || checks > 0 || !self.waves.is_empty() {
-            ctx.status("giving back what was changed for the update");
+            ctx.status("reverting the temporary changes");
         }
-        let mut owed = Vec::new();
+        let mut notes = Vec::new();
+        let mut behind = false;
         for pool in std::mem::take(&mut self.pools) {
             if self.found_paused.contains(&pool) && ctx.patched("found-paused-stays-paused") {
                 ctx.give_back(pool_key(&pool));
-                owed.push(format!("pool {pool} stays paused, as it was before this run"));
+                notes.push(format!("Pool {pool} is still paused, as it was before this run."));
+                behind = true;
                 continue;
             }
             match ctx.run(ReturnPool { pool: pool.clone() }).await? {
                 PoolReturned::Returned | PoolReturned::AlreadyReturned | PoolReturned::Gone => ctx.give_back(pool_key(&pool)),
-                PoolReturned::Owed { why } => owed.push(why),
+                PoolReturned::Owed { .. } => behind = true,
             }
         }
-        owed.extend(self.give_waves_back(ctx).await?);
+        notes.extend(self.give_waves_back(ctx).await?);
         self.resume_health_checks(ctx).await?;
-        Ok(owed)
+        if behind && !self.again.is_empty() {
+            notes.push(std::mem::take(&mut self.again));
+        }
+        Ok(notes)
     }
 
-    /// Ends a run, however it went: gives back what can be, and adds what is owed to the error.
+    /// Ends a run, however it went: reverts what can be reverted, and adds to the error what a person should know besides.
     pub(crate) async fn end<T>(mut self, ctx: &WorkflowContext, outcome: WorkflowResult<T>) -> WorkflowResult<T> {
-        let mut owed = self.give_back(ctx).await?;
-        owed.append(&mut self.kept);
+        let mut notes = self.give_back(ctx).await?;
+        notes.append(&mut self.kept);
+        let notes = notes.join("\n");
         match outcome {
-            Err(error) if !owed.is_empty() => Err(WorkflowError::Failed(format!("{error}; still owed: {}", owed.join("; ")))),
-            outcome => outcome,
+            outcome if notes.is_empty() => outcome,
+            Err(WorkflowError::Cancelled) => Err(WorkflowError::Failed(notes)),
+            Err(error) => Err(WorkflowError::Failed(format!("{error}\n{notes}"))),
+            Ok(done) => Ok(done),
         }
     }
 
     /// Comes after the pauses: nodes go back only into a pool that takes them.
     async fn give_waves_back(&mut self, ctx: &WorkflowContext) -> WorkflowResult<Vec<String>> {
-        let mut owed = Vec::new();
+        let mut notes = Vec::new();
         for (pool, wave) in std::mem::take(&mut self.waves) {
             let state = ctx.run(ReadWave { wave: wave.clone() }).await?;
             match give_wave_back(ctx, state).await {
                 Ok(None) => ctx.give_back(wave_key(&pool)),
-                Ok(Some(why)) => owed.push(why),
-                // The rest is given back all the same.
-                Err(WorkflowError::Activity { error, .. }) => owed.push(format!("{error}; {}", wave.by_hand())),
+                Ok(Some(why)) => notes.push(format!("The nodes of wave {} stay in pool {pool}: {why}.", wave.name)),
+                // The rest is reverted all the same.
+                Err(WorkflowError::Activity { error, .. }) => {
+                    notes.push(format!("The nodes of wave {} stay in pool {pool}: {error}.", wave.name));
+                }
                 Err(other) => return Err(other),
             }
         }
-        Ok(owed)
+        Ok(notes)
     }
 }
 
@@ -227,14 +263,22 @@ fn pool_key(pool: &PoolName) -> String {
     format!("pool/{pool}/paused")
 }
 
+/// The pool whose pause a key names: the keys are on record, and other programs read them.
+pub fn paused_pool(key: &str) -> Option<&str> {
+    key.strip_prefix("pool/")?.strip_suffix("/paused")
+}
+
 fn pool_text(pool: &PoolState) -> String {
     let PoolState { name, pause, .. } = pool;
     let found = match pause {
-        Some(Pause { by, since }) => format!(" already, by {by} since {since}"),
-        None if pool.paused => " already".to_owned(),
+        Some(Pause { by, since }) => format!(" (by {by} since {})", since.to_datetime().format("%Y-%m-%d %H:%M UTC")),
+        None if pool.paused => " (since before this run)".to_owned(),
         None => String::new(),
     };
-    format!("pool {name} is paused{found}; by hand: oc patch mcp/{name} --type=merge -p '{{\"spec\":{{\"paused\":false}}}}'")
+    format!(
+        "pool {name} is paused{found}. To unpause it by hand, which reboots its nodes if an update is waiting: \
+         oc patch mcp/{name} --type=merge -p '{{\"spec\":{{\"paused\":false}}}}'"
+    )
 }
 
 fn wave_key(pool: &PoolName) -> String {
@@ -242,7 +286,7 @@ fn wave_key(pool: &PoolName) -> String {
 }
 
 fn wave_text(wave: &Wave) -> String {
-    format!("pool {} and its label are windlass's own; by hand, {}", wave.pool, wave.by_hand())
+    format!("pool {} exists for this run's canary wave. To remove it by hand, {}", wave.pool, wave.by_hand())
 }
 
 fn health_key(check: &HealthCheckName) -> String {
@@ -251,7 +295,7 @@ fn health_key(check: &HealthCheckName) -> String {
 
 fn health_text(check: &HealthCheckName) -> String {
     format!(
-        "machine health check {check} is paused; by hand: oc -n openshift-machine-api annotate mhc/{check} cluster.x-k8s.io/paused-"
+        "machine health check {check} is paused. To resume it by hand: oc -n openshift-machine-api annotate mhc/{check} cluster.x-k8s.io/paused-"
     )
 }
 
@@ -261,7 +305,7 @@ fn node_health_key(check: &HealthCheckName) -> String {
 
 fn node_health_text(check: &HealthCheckName) -> String {
     format!(
-        "node health check {check} is paused; by hand: oc edit nodehealthcheck {check}, and take windlass/… out of pauseRequests"
+        "node health check {check} is paused. To resume it by hand: oc edit nodehealthcheck {check}, and remove windlass/… from pauseRequests"
     )
 }
 
@@ -271,22 +315,23 @@ mod tests {
 
     use super::*;
 
+    fn pool(name: &str, nodes: u32, required: bool) -> PoolState {
+        let config = RenderedConfig::new(format!("rendered-{name}-1"));
+        PoolState {
+            name: name.into(),
+            paused: false,
+            target: config.clone(),
+            rolled_out: config,
+            nodes,
+            max_unavailable: "1".to_owned(),
+            required,
+            pause: None,
+        }
+    }
+
     /// upstream: arbiter-required-for-upgrade
     #[test]
     fn pools_that_the_control_plane_needs_are_not_held() {
-        let pool = |name: &str, nodes: u32, required: bool| {
-            let config = RenderedConfig::new(format!("rendered-{name}-1"));
-            PoolState {
-                name: name.into(),
-                paused: false,
-                target: config.clone(),
-                rolled_out: config,
-                nodes,
-                max_unavailable: "1".to_owned(),
-                required,
-                pause: None,
-            }
-        };
         let pools = vec![
             pool("arbiter", 1, true),
             // Recorded before pools were asked whether they are required.
@@ -295,7 +340,7 @@ mod tests {
             pool("infra", 3, false),
             pool("empty", 0, false),
         ];
-        let held: Vec<PoolName> = to_hold(pools).into_iter().map(|pool| pool.name).collect();
-        assert_eq!(held, ["infra".into(), "worker".into()]);
+        let changes: Vec<PoolName> = to_hold(pools).into_iter().map(|pool| pool.name).collect();
+        assert_eq!(changes, ["infra".into(), "worker".into()]);
     }
 }

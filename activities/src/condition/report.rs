@@ -1,0 +1,249 @@
+//! What a wait reports for programs that show it, beside the text: each finding by itself, and the nodes of a pool that rolls out.
+
+use serde::{Deserialize, Serialize};
+use windlass_engine::Timestamp;
+
+use super::nodes::not_ready;
+use super::{Concern, Reason};
+use crate::snapshot::Snapshot;
+use crate::views::{MachineConfigPool, Node, View as _};
+
+/// How many findings are reported; the rest is counted.
+const FINDINGS: usize = 8;
+
+/// How many nodes of a pool are listed; a pool may have hundreds.
+const NODES: usize = 12;
+
+/// What a wait reports; the details of its progress.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WaitReport {
+    /// What is in the way, the gravest first.
+    pub findings: Vec<Finding>,
+    /// How many findings are left out.
+    pub more: usize,
+    /// The pools that are rolling out.
+    pub rollouts: Vec<PoolRollout>,
+}
+
+/// One thing that is in the way.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Finding {
+    /// How grave it is.
+    pub severity: Severity,
+    /// What it is, subject first: `node worker-0 does not drain: …`.
+    pub text: String,
+    /// Since when, by the cluster's clock.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<Timestamp>,
+    /// A read-only command that shows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub look: Option<String>,
+    /// What kind of change would help.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remedy: Option<String>,
+}
+
+/// How grave a finding is.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Severity {
+    /// It does not end without a person.
+    Problem,
+    /// It takes longer than it should.
+    Slow,
+    /// Unexpected, and in nobody's way.
+    Note,
+    /// It takes its time.
+    Waiting,
+}
+
+/// A pool whose nodes take a new configuration, one after the other.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PoolRollout {
+    /// The pool.
+    pub pool: String,
+    /// How many nodes it has.
+    pub total: usize,
+    /// How many are updated.
+    pub updated: usize,
+    /// How many have not started.
+    pub waiting: usize,
+    /// The nodes, those in trouble first, then those that are being updated; not all of a large pool.
+    pub nodes: Vec<NodeRollout>,
+}
+
+/// Where a node of such a pool is.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct NodeRollout {
+    /// The node.
+    pub name: String,
+    /// What happens to it.
+    pub phase: Phase,
+    /// Since when, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<Timestamp>,
+    /// What is wrong with it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trouble: Option<String>,
+}
+
+/// What happens to a node.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Phase {
+    /// Its pods are being evicted.
+    Draining,
+    /// The new configuration is being written.
+    Updating,
+    /// It is away.
+    Rebooting,
+    /// It has not started.
+    Waiting,
+    /// It is done.
+    Updated,
+}
+
+/// How the lines of a wait's evidence begin that say what held it up.
+pub const HELD_UP: &str = "held up for ";
+
+impl WaitReport {
+    /// Reports reasons, which are in order already.
+    pub fn of(reasons: &[Reason]) -> Self {
+        let findings = reasons.iter().take(FINDINGS).map(Finding::of).collect();
+        Self { findings, more: reasons.len().saturating_sub(FINDINGS), rollouts: Vec::new() }
+    }
+}
+
+impl Finding {
+    fn of(reason: &Reason) -> Self {
+        let severity = match reason.concern {
+            Concern::Broken | Concern::BlockedDrain(_) => Severity::Problem,
+            Concern::Slow => Severity::Slow,
+            Concern::Odd => Severity::Note,
+            Concern::Draining(_) | Concern::Waiting => Severity::Waiting,
+        };
+        Self {
+            severity,
+            text: format!("{} {}", reason.subject, reason.what),
+            since: reason.since,
+            look: reason.look.clone().or_else(|| usual_look(&reason.subject)),
+            remedy: reason.remedy.clone(),
+        }
+    }
+}
+
+/// The read-only command that shows a subject of reasons.
+fn usual_look(subject: &str) -> Option<String> {
+    let (kind, name) = subject.split_once(' ')?;
+    Some(match (kind, name) {
+        ("the", "update" | "list of updates") => "oc adm upgrade".to_owned(),
+        ("node", name) => format!("oc describe node {name}"),
+        ("pool", name) => format!("oc describe mcp {name}"),
+        ("operator", name) => format!("oc describe co {name}"),
+        ("machine", name) => format!("oc -n openshift-machine-api get machine {name} -o wide"),
+        _ => return None,
+    })
+}
+
+/// The pools that are rolling out, with what `reasons` say of their nodes.
+pub fn rollouts(snapshot: &Snapshot, reasons: &[Reason]) -> Vec<PoolRollout> {
+    let pools = snapshot.pools.values().filter(|pool| !pool.spec.paused && is_rolling(pool));
+    pools.map(|pool| rollout(snapshot, pool, reasons)).filter(|rollout| rollout.updated < rollout.total).collect()
+}
+
+fn is_rolling(pool: &MachineConfigPool) -> bool {
+    let status = &pool.status;
+    status.configuration.name != pool.spec.configuration.name || status.updated_machine_count < status.machine_count
+}
+
+fn rollout(snapshot: &Snapshot, pool: &MachineConfigPool, reasons: &[Reason]) -> PoolRollout {
+    let target = &pool.spec.configuration.name;
+    let mut nodes: Vec<NodeRollout> = snapshot.nodes_of(pool).map(|node| of_node(snapshot, node, target, reasons)).collect();
+    let count = |phase: Phase| nodes.iter().filter(|node| node.phase == phase && node.trouble.is_none()).count();
+    let (total, updated, waiting) = (nodes.len(), count(Phase::Updated), count(Phase::Waiting));
+    // By length first, so that worker-10 comes after worker-9.
+    nodes.sort_by(|a, b| {
+        let rank = |node: &NodeRollout| (node.trouble.is_none(), node.phase, node.name.len());
+        rank(a).cmp(&rank(b)).then_with(|| a.name.cmp(&b.name))
+    });
+    nodes.truncate(NODES);
+    PoolRollout { pool: pool.name().to_owned(), total, updated, waiting, nodes }
+}
+
+fn of_node(snapshot: &Snapshot, node: &Node, target: &str, reasons: &[Reason]) -> NodeRollout {
+    let name = node.name();
+    let (phase, since) = match (node.config_state(), not_ready(node)) {
+        _ if node.is_draining() => (Phase::Draining, snapshot.draining_since.get(name).copied().or_else(|| node.cordoned_at())),
+        (_, Some(away)) => (Phase::Rebooting, away.since),
+        ("Rebooting", None) => (Phase::Rebooting, None),
+        ("Done", None) if node.desired_config() != target => (Phase::Waiting, None),
+        ("Done", None) if node.current_config() == target => (Phase::Updated, None),
+        (_, None) => (Phase::Updating, None),
+    };
+    let is_about = |reason: &&Reason| reason.subject.strip_prefix("node ") == Some(name);
+    let trouble = reasons.iter().filter(is_about).find(|reason| reason.concern < Concern::Odd);
+    NodeRollout { name: name.to_owned(), phase, since, trouble: trouble.map(|reason| reason.what.clone()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fixtures::{at, healthy, node, pool};
+    use super::*;
+    use crate::ids::NodeName;
+    use crate::views::Status;
+
+    #[test]
+    fn a_finding_has_its_own_command_or_the_usual_one() {
+        let check = |reason: Reason, look: Option<&str>| {
+            let report = WaitReport::of(&[reason]);
+            assert_eq!(report.findings[0].look.as_deref(), look, "{report:?}");
+        };
+        check(Reason::waiting("node a", "is not ready"), Some("oc describe node a"));
+        check(Reason::waiting("operator dns", "is degraded"), Some("oc describe co dns"));
+        check(Reason::waiting("the update", "is failing"), Some("oc adm upgrade"));
+        check(Reason::waiting("3 of 4 operators", "are not there yet"), None);
+        check(Reason::waiting("node a", "does not drain").look("oc get pdb".to_owned()), Some("oc get pdb"));
+    }
+
+    #[test]
+    fn many_findings_are_counted() {
+        let reasons: Vec<Reason> = (0..11).map(|number| Reason::waiting(format!("node {number}"), "is not ready")).collect();
+        let report = WaitReport::of(&reasons);
+        assert_eq!((report.findings.len(), report.more), (8, 3));
+    }
+
+    #[test]
+    fn the_nodes_of_a_rollout_stand_in_the_order_in_which_they_matter() {
+        let annotate = |snapshot: &mut Snapshot, name: &str, values: &[(&str, &str)]| {
+            node(snapshot, name, |node| {
+                let annotations = node.metadata.annotations.get_or_insert_default();
+                for (key, value) in values {
+                    annotations.insert(format!("machineconfiguration.openshift.io/{key}"), (*value).to_owned());
+                }
+            });
+        };
+        let mut snapshot = healthy();
+        assert_eq!(rollouts(&snapshot, &[]), []);
+        pool(&mut snapshot, "worker", |pool| pool.spec.configuration.name = "r1".to_owned());
+        pool(&mut snapshot, "master", |pool| pool.spec.configuration.name = "r1".to_owned());
+        annotate(&mut snapshot, "master-0", &[("currentConfig", "r1"), ("desiredConfig", "r1")]);
+        annotate(&mut snapshot, "master-1", &[("desiredConfig", "r1"), ("state", "Working")]);
+        node(&mut snapshot, "master-1", |node| node.status.conditions[0].status = Status::Unknown);
+        annotate(&mut snapshot, "worker-1", &[("desiredConfig", "r1"), ("desiredDrain", "drain-r1"), ("state", "Working")]);
+        snapshot.draining_since = std::sync::Arc::new([("worker-1".to_owned(), at(-9))].into());
+        let blocked =
+            Reason::waiting("node worker-1", "does not drain: PDB").graded(Concern::BlockedDrain(NodeName::new("worker-1")));
+        let seen = |rollout: &PoolRollout| -> Vec<String> {
+            let row = |node: &NodeRollout| format!("{} {:?} {:?}", node.name, node.phase, node.trouble.as_deref().unwrap_or("-"));
+            rollout.nodes.iter().map(row).collect()
+        };
+        let found = rollouts(&snapshot, &[blocked]);
+        assert_eq!(seen(&found[0]), [r#"master-1 Rebooting "-""#, r#"master-2 Waiting "-""#, r#"master-0 Updated "-""#]);
+        assert_eq!((found[0].total, found[0].updated, found[0].waiting), (3, 1, 1));
+        assert_eq!(seen(&found[1]), [r#"worker-1 Draining "does not drain: PDB""#, r#"worker-0 Waiting "-""#]);
+        assert_eq!(found[1].nodes[0].since, Some(at(-9)));
+        pool(&mut snapshot, "worker", |pool| pool.spec.paused = true);
+        assert_eq!(rollouts(&snapshot, &[]).len(), 1);
+    }
+}

@@ -1,0 +1,61 @@
+//! Why a server's certificate is refused, as a person would say it, and what to do.
+
+use std::error::Error;
+
+use rustls::CertificateError;
+use rustls::pki_types::UnixTime;
+
+/// How the reasons begin that are about dates or names; `advice` tells them apart.
+const EXPIRED: &str = "its certificate expired on ";
+const NOT_YET: &str = "its certificate is not valid before ";
+const OTHER_NAME: &str = "its certificate is for ";
+const UNKNOWN: &str = "its certificate is signed by an authority that is not trusted";
+
+/// The fault of a certificate, if one is behind an error.
+pub(crate) fn fault(error: &(dyn Error + 'static)) -> Option<String> {
+    let mut cause = Some(error);
+    while let Some(error) = cause {
+        // An I/O error keeps the one inside of it apart from its source.
+        let inner = error.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref);
+        let tls = error.downcast_ref::<rustls::Error>().or_else(|| inner?.downcast_ref());
+        if let Some(rustls::Error::InvalidCertificate(fault)) = tls {
+            return described(fault);
+        }
+        cause = error.source();
+    }
+    None
+}
+
+fn described(fault: &CertificateError) -> Option<String> {
+    let date = |at: &UnixTime| {
+        let at = chrono::DateTime::from_timestamp(i64::try_from(at.as_secs()).ok()?, 0)?;
+        Some(at.format("%Y-%m-%d %H:%M UTC").to_string())
+    };
+    if let CertificateError::ExpiredContext { not_after, .. } = fault {
+        return Some(format!("{EXPIRED}{}", date(not_after)?));
+    }
+    if let CertificateError::NotValidYetContext { not_before, .. } = fault {
+        return Some(format!("{NOT_YET}{}", date(not_before)?));
+    }
+    if let CertificateError::NotValidForNameContext { expected, presented } = fault {
+        // rustls gives them as `DnsName("api.example.com")`.
+        let names: Vec<&str> = presented.iter().map(|name| name.split('"').nth(1).unwrap_or(name)).collect();
+        return Some(format!("{OTHER_NAME}{}, not for {}", names.join(", "), expected.to_str()));
+    }
+    // A trusted authority of the same name with another key is another authority.
+    let is_unknown = [CertificateError::UnknownIssuer, CertificateError::BadSignature].contains(fault);
+    is_unknown.then(|| UNKNOWN.to_owned())
+}
+
+/// What to do about a fault.
+pub(super) fn advice(fault: &str) -> &'static str {
+    if fault.starts_with(EXPIRED) {
+        "have it renewed, and check this machine's clock"
+    } else if fault.starts_with(NOT_YET) {
+        "check this machine's clock"
+    } else if fault.starts_with(OTHER_NAME) {
+        "check the server's address in the kubeconfig, or set tls-server-name to a name in the certificate"
+    } else {
+        "check the kubeconfig's certificate-authority"
+    }
+}

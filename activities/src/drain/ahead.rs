@@ -1,0 +1,119 @@
+//! What would hold up the drains of one pool: looked up right before a person is asked to let its nodes reboot.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::{Allowance, Budgets};
+use crate::cluster::{Cluster, Query};
+use crate::ids::PoolName;
+use crate::snapshot::membership;
+use crate::views::{Budget, MachineConfigPool, Node, Pod, View as _};
+
+/// Looks for PDBs that will not let the nodes of a pool drain.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CheckDrains {
+    /// The pool.
+    pub pool: PoolName,
+}
+
+/// What was found.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DrainsChecked {
+    /// A line for each PDB that blocks until a person acts.
+    pub blocked: Vec<String>,
+}
+
+/// More of them are counted.
+const NAMED: usize = 5;
+
+impl Activity for CheckDrains {
+    const NAME: ActivityName = ActivityName::new("check-drains");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = DrainsChecked;
+
+    fn summary(&self) -> String {
+        format!("check whether the nodes of pool {} can drain", self.pool)
+    }
+
+    /// The preflight has looked at the PDBs of today.
+    fn assumed(&self) -> Option<DrainsChecked> {
+        Some(DrainsChecked { blocked: Vec::new() })
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<DrainsChecked, ActivityError> {
+        let pools: Vec<MachineConfigPool> = cx.world().list(&Query::default()).await?;
+        let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
+        let pods: Vec<Pod> = cx.world().list(&Query::default()).await?;
+        let budgets: Vec<Budget> = cx.world().list(&Query::default()).await?;
+        let is_inside = |node: &&Node| membership(node, pools.iter()).is_some_and(|pool| pool.name() == self.pool.as_str());
+        let inside: Vec<&str> = nodes.iter().filter(is_inside).map(|node| node.name()).collect();
+        Ok(DrainsChecked { blocked: blocked(&inside, &pods, &budgets) })
+    }
+}
+
+/// The PDBs that never allow an eviction from these nodes, each with one of its pods.
+fn blocked(nodes: &[&str], pods: &[Pod], budgets: &[Budget]) -> Vec<String> {
+    let all = Budgets::new(budgets, pods);
+    let mut found: BTreeMap<String, String> = BTreeMap::new();
+    for pod in pods {
+        let Some(node) = pod.spec.node_name.as_deref().filter(|node| nodes.contains(node) && pod.must_be_evicted()) else {
+            continue;
+        };
+        let on_it = all.on(pod);
+        let names: Vec<String> = on_it.iter().map(|budget| format!("{}/{}", budget.namespace_name(), budget.name())).collect();
+        let names = names.join(" and ");
+        let why = match on_it.as_slice() {
+            [] => continue,
+            [budget] => match all.judge(budget) {
+                Allowance::Never => format!("PDB {names} never allows an eviction"),
+                Allowance::Failed(_) => format!("PDB {names} can't count its pods and allows no eviction"),
+                Allowance::Allowed | Allowance::NotNow => continue,
+            },
+            _ => format!("PDBs {names} cover the same pods, so every eviction fails"),
+        };
+        found.entry(names).or_insert_with(|| format!("node {node}: {why} (pod {}/{})", pod.namespace_name(), pod.name()));
+    }
+    let more = found.len().saturating_sub(NAMED);
+    let more = (more > 0).then(|| format!("and {more} more: `windlass preflight` lists them"));
+    found.into_values().take(NAMED).chain(more).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Catches: a person approves reboots of which the first drain never ends.
+    #[test]
+    fn budgets_that_never_allow_an_eviction_are_named() {
+        let pod = |name: &str, node: &str| -> Pod {
+            let owners = json!([{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": name, "uid": "u"}]);
+            serde_json::from_value(json!({
+                "metadata": {"name": name, "namespace": "shop", "labels": {"app": name}, "ownerReferences": owners},
+                "spec": {"nodeName": node}, "status": {"phase": "Running"}
+            }))
+            .unwrap()
+        };
+        let budget = |name: &str, app: &str, pods: i32| -> Budget {
+            serde_json::from_value(json!({
+                "metadata": {"name": name, "namespace": "shop"},
+                "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": app}}},
+                "status": {"disruptionsAllowed": pods - 1, "currentHealthy": pods, "desiredHealthy": 1, "expectedPods": pods}
+            }))
+            .unwrap()
+        };
+        let pods = [pod("till", "worker-0"), pod("cart", "worker-1"), pod("mail", "infra-0")];
+        let budgets = [budget("till", "till", 1), budget("cart", "cart", 2), budget("mail", "mail", 1)];
+        let found = blocked(&["worker-0", "worker-1"], &pods, &budgets);
+        assert_eq!(found, ["node worker-0: PDB shop/till never allows an eviction (pod shop/till)"]);
+        let twice = [budget("till", "till", 2), budget("all", "till", 2)];
+        let found = blocked(&["worker-0"], &pods, &twice);
+        assert_eq!(found.len(), 1);
+        assert!(found[0].contains("cover the same pods"), "{found:?}");
+        assert_eq!(blocked(&["worker-1"], &pods, &budgets), Vec::<String>::new());
+    }
+}

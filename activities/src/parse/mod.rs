@@ -1,0 +1,22 @@
+//! What people type and save, read as they meant it: one parser for each kind of value, used everywhere.
+//!
+//! A parser takes every spelling that has one meaning. What has several, or none, is refused with the spelling to type instead.
+
+mod date;
+mod duration;
+mod node_name;
+mod release;
+mod scan;
+mod text;
+mod time;
+mod yaml;
+
+pub use date::date;
+pub(crate) use date::{date_ahead, dated_day_ahead, range_ahead};
+pub use duration::duration;
+pub use node_name::{find_node, in_natural_order};
+pub use release::{minor, version};
+pub(crate) use scan::{after_word, word};
+pub use text::{NotText, decode};
+pub(crate) use time::{time_ahead, weekday_ahead};
+pub(crate) use yaml::{number, one_or_many, read_yaml};

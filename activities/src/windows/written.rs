@@ -1,0 +1,167 @@
+//! One window as people write it: `sat 22:00 - 06:00 europe/berlin`, `Fri 10pm until Mon 6am`, `2026-12-26 22:00-06:00`.
+
+use chrono::{Datelike as _, NaiveDate, Weekday};
+
+use super::text::{Day, LocalTime, TimeOfDay, days_ahead};
+use super::{Once, Slot};
+use crate::parse::{after_word, date_ahead, duration, range_ahead, time_ahead};
+
+const FORMS: &str = "write \"Sat,Sun 22:00-06:00 Europe/Berlin\", \"2026-12-05 22:00-06:00 Europe/Berlin\" or \
+                     \"cron 0 22 * * 6 8h Europe/Berlin\"";
+
+/// What a window's text says.
+pub(super) enum Written {
+    /// Windows that come again; several where one is longer than a day.
+    Slots(Vec<Slot>),
+    /// One that does not.
+    Once(Once),
+}
+
+/// One end of a window.
+struct End {
+    days: Vec<Day>,
+    date: Option<NaiveDate>,
+    time: TimeOfDay,
+    clock: Clock,
+}
+
+/// Which clock a time is on.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Clock {
+    /// `10pm`.
+    Twelve,
+    /// `22:00`, `06:00`.
+    TwentyFour,
+    /// `6:00`, which is on both.
+    Either,
+}
+
+impl Clock {
+    fn of(written: &str) -> Self {
+        let hours = written.split(':').next().unwrap_or_default();
+        match hours.parse() {
+            _ if written.contains(char::is_alphabetic) => Self::Twelve,
+            Ok(1..=12_u8) if !hours.starts_with('0') => Self::Either,
+            Ok(_) | Err(_) => Self::TwentyFour,
+        }
+    }
+}
+
+/// A window, and the zone named behind it, which may be empty.
+pub(super) fn written(text: &str) -> Result<(Written, &str), String> {
+    if let Some(rest) = after_word(text.trim(), &["cron"]) {
+        let (slot, zone) = cron(rest)?;
+        return Ok((Written::Slots(vec![slot]), zone));
+    }
+    let (from, rest) = end(text)?;
+    let rest = range_ahead(rest).ok_or_else(|| format!("it does not say until when; {FORMS}"))?;
+    let (until, rest) = end(rest)?;
+    if matches!((from.clock, until.clock), (Clock::Twelve, Clock::Either) | (Clock::Either, Clock::Twelve)) {
+        return Err("one of its times has am or pm and the other doesn't; write both as in 22:00-06:00".to_owned());
+    }
+    let zone = after_word(rest.trim_start_matches([',', ' ']), &["in"]).unwrap_or(rest);
+    let zone = zone.trim_matches([' ', ',', '(', ')', ';']);
+    if days_ahead(zone).is_some() || date_ahead(zone).is_some() || time_ahead(zone).is_some() {
+        return Err("it has more than one window; write one --window for each".to_owned());
+    }
+    Ok((between(from, &until)?, zone))
+}
+
+/// Words that say nothing more before a day or a time.
+const FILLERS: [&str; 6] = ["on", "at", "from", "every", "each", "between"];
+
+fn filled(text: &str) -> &str {
+    let text = text.trim_start_matches([' ', ',', '\t', '\u{a0}']);
+    after_word(text, &FILLERS).map_or(text, filled)
+}
+
+/// Days or a date, or neither, and a time.
+fn end(text: &str) -> Result<(End, &str), String> {
+    let text = filled(text);
+    let (days, rest) = days_ahead(text).unwrap_or((Vec::new(), text));
+    let rest = filled(rest);
+    let (date, rest) = match date_ahead(rest) {
+        Some((date, rest)) => (Some(date?), filled(rest.trim_start_matches(['T', 't']))),
+        None => (None, rest),
+    };
+    let Some((time, after)) = time_ahead(rest) else {
+        let found = rest.split(' ').next().unwrap_or_default();
+        return Err(match (days.is_empty() && date.is_none(), found) {
+            (_, "") => format!("it has no time; {FORMS}"),
+            (true, found) => format!("{found} is neither a day nor a time; {FORMS}"),
+            (false, found) => format!("{found} is not a time, as in 22:00 or 10pm; {FORMS}"),
+        });
+    };
+    if let (Some(date), [day]) = (date, days.as_slice())
+        && date.weekday() != day.0
+    {
+        return Err(format!("{date} is a {}; correct the day or the date", date.format("%A")));
+    }
+    let clock = Clock::of(&rest[..rest.len() - after.len()]);
+    Ok((End { days, date, time: TimeOfDay::at(time?), clock }, after))
+}
+
+fn between(from: End, until: &End) -> Result<Written, String> {
+    match (from.date, until.date, until.days.as_slice()) {
+        (Some(first), Some(last), _) => once(first, from.time, last, until.time),
+        (Some(first), None, []) => {
+            let last = if until.time <= from.time { first.succ_opt().unwrap_or(first) } else { first };
+            once(first, from.time, last, until.time)
+        }
+        (Some(first), None, [day]) => {
+            let last = first.iter_days().take(7).find(|date| date.weekday() == day.0).unwrap_or(first);
+            once(first, from.time, last, until.time)
+        }
+        (None, None, []) if from.days.is_empty() => Err(format!("it does not say on which days; {FORMS}")),
+        (None, None, []) => Ok(Written::Slots(vec![Slot::weekly(from.days, from.time, until.time)?])),
+        (None, None, [last]) if from.days.len() == 1 => across(from.days[0].0, from.time, last.0, until.time).map(Written::Slots),
+        _ => Err(format!("its start and end do not match; {FORMS}")),
+    }
+}
+
+fn once(first: NaiveDate, from: TimeOfDay, last: NaiveDate, until: TimeOfDay) -> Result<Written, String> {
+    Once::new(LocalTime(from.on(first)), LocalTime(until.on(last))).map(Written::Once)
+}
+
+/// From a time on one day of the week to a time on another: the first day's evening, whole days, and the last day's morning.
+/// Windows that touch are one.
+fn across(first: Weekday, from: TimeOfDay, last: Weekday, until: TimeOfDay) -> Result<Vec<Slot>, String> {
+    if first == last && until <= from {
+        return Err(format!("it closes before it opens on {}; write {}-{} for a night", Day(first), from, until));
+    }
+    if first == last || first.succ() == last && until < from {
+        return Ok(vec![Slot::weekly(vec![Day(first)], from, until)?]);
+    }
+    let mut slots = vec![Slot::weekly(vec![Day(first)], from, TimeOfDay::END)?];
+    let mut whole = Vec::new();
+    let mut day = first.succ();
+    while day != last {
+        whole.push(Day(day));
+        day = day.succ();
+    }
+    if !whole.is_empty() {
+        whole.sort_by_key(|day| day.0.num_days_from_monday());
+        slots.push(Slot::weekly(whole, TimeOfDay::START, TimeOfDay::END)?);
+    }
+    if until != TimeOfDay::START {
+        slots.push(Slot::weekly(vec![Day(last)], TimeOfDay::START, until)?);
+    }
+    Ok(slots)
+}
+
+/// Five fields, a length of one word or more, and the zone.
+fn cron(text: &str) -> Result<(Slot, &str), String> {
+    let mut rest = text;
+    let mut fields = Vec::new();
+    while let (Some((field, after)), true) = (rest.trim_start().split_once(char::is_whitespace), fields.len() < 5) {
+        fields.push(field);
+        rest = after.trim_start();
+    }
+    rest = after_word(rest, &["for"]).unwrap_or(rest);
+    // The longest beginning that is a length: `8h`, `8 hours`.
+    let mut ends = rest.char_indices().filter(|(_, c)| c.is_whitespace()).map(|(at, _)| at).chain([rest.len()]);
+    let length = ends.rfind(|end| duration(&rest[..*end]).is_ok()).filter(|_| fields.len() == 5);
+    let (length, zone) =
+        rest.split_at(length.ok_or_else(|| format!("cron needs five fields and how long the window is open; {FORMS}"))?);
+    Ok((Slot::cron(&fields.join(" "), length)?, zone.trim()))
+}

@@ -1,0 +1,18 @@
+//! `windlass version`
+
+use serde_json::json;
+
+use crate::app::App;
+use crate::failure::{Exit, Outcome};
+use crate::ui::Format;
+
+pub(crate) fn run(app: &App) -> Outcome {
+    let version = env!("CARGO_PKG_VERSION");
+    let (os, arch) = (std::env::consts::OS, std::env::consts::ARCH);
+    match app.ui.format {
+        Format::Table if app.ui.verbose() => app.ui.data(&format!("windlass {version} ({os}, {arch})\n"))?,
+        Format::Table => app.ui.data(&format!("windlass {version}\n"))?,
+        Format::Json | Format::Yaml => app.ui.value(&json!({ "version": version, "os": os, "arch": arch }))?,
+    }
+    Ok(Exit::Done)
+}

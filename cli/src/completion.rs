@@ -1,0 +1,128 @@
+//! What a shell completes: commands and options, and the runs, gates, steps and contexts that there are. Only reads, and asks no cluster.
+
+use std::ffi::OsStr;
+use std::path::PathBuf;
+
+use clap::{Arg, Command};
+use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
+use clap_complete::env::{CompleteEnv, Shells};
+use windlass_activities::Connection;
+use windlass_engine::OpenRun;
+
+use crate::app::journal_dir;
+use crate::books::{Books, LATEST};
+use crate::{help, words};
+
+/// The variable by which a shell's script asks.
+const VARIABLE: &str = "WINDLASS_COMPLETE";
+
+/// Commands that are about any run; the others need an open one.
+const ABOUT_ANY_RUN: [&str; 4] = ["status", "history", "explain", "export"];
+
+/// Answers a shell and ends the program, if one asks.
+pub(crate) fn answer() {
+    if std::env::var_os(VARIABLE).is_some() {
+        CompleteEnv::with_factory(command).var(VARIABLE).complete();
+    }
+}
+
+/// The shells that there are scripts for.
+pub(crate) fn shells() -> Vec<&'static str> {
+    Shells::builtins().names().collect()
+}
+
+/// The script that makes a shell ask.
+pub(crate) fn script(shell: &str) -> Option<String> {
+    let shells = Shells::builtins();
+    // A program that was called by its path is asked by its path.
+    let called = std::env::args().next().filter(|name| name.contains('/')).map(PathBuf::from);
+    let called = called.and_then(|path| std::path::absolute(path).ok());
+    let program = called.map_or_else(|| "windlass".to_owned(), |path| path.display().to_string());
+    let mut script = Vec::new();
+    shells.completer(shell)?.write_registration(VARIABLE, "windlass", "windlass", &program, &mut script).ok()?;
+    String::from_utf8(script).ok()
+}
+
+fn command() -> Command {
+    help::command().mut_args(with_values).mut_subcommands(|command| {
+        let any = ABOUT_ANY_RUN.contains(&command.get_name());
+        command.mut_args(|arg| match arg.get_id().as_str() {
+            "run" => arg.add(ArgValueCompleter::new(move |begun: &OsStr| runs(begun, any))),
+            "gate" => arg.add(ArgValueCompleter::new(gates)),
+            "step" => arg.add(ArgValueCompleter::new(steps)),
+            _ => arg,
+        })
+    })
+}
+
+fn with_values(arg: Arg) -> Arg {
+    if arg.get_id() == "context" { arg.add(ArgValueCompleter::new(contexts)) } else { arg }
+}
+
+/// What was typed so far, as the script passes it on.
+fn typed() -> Vec<String> {
+    std::env::args().skip_while(|word| word != "--").skip(1).collect()
+}
+
+/// The value of an option that was typed.
+fn value_of(typed: &[String], option: &str) -> Option<PathBuf> {
+    let joined = format!("{option}=");
+    let mut words = typed.iter();
+    while let Some(word) = words.next() {
+        if word == option {
+            return words.next().map(PathBuf::from);
+        }
+        if let Some(value) = word.strip_prefix(&joined) {
+            return Some(PathBuf::from(value));
+        }
+    }
+    None
+}
+
+fn books(typed: &[String]) -> Option<Books> {
+    let named = value_of(typed, "--journal").or_else(|| std::env::var_os("WINDLASS_JOURNAL").map(PathBuf::from));
+    Books::open(&journal_dir(named)?).ok()
+}
+
+/// Those that begin as what was typed.
+fn fitting(begun: &OsStr, all: impl Iterator<Item = (String, String)>) -> Vec<CompletionCandidate> {
+    let begun = begun.to_string_lossy();
+    let fitting = all.filter(|(value, _)| value.starts_with(&*begun));
+    fitting.map(|(value, about)| CompletionCandidate::new(value).help((!about.is_empty()).then(|| about.into()))).collect()
+}
+
+fn runs(begun: &OsStr, any: bool) -> Vec<CompletionCandidate> {
+    let Some(books) = books(&typed()) else { return Vec::new() };
+    let mut runs = books.runs().runs;
+    runs.retain(|run| any || run.ended.is_none());
+    let latest = (any && !runs.is_empty()).then(|| (LATEST.to_owned(), "the newest run".to_owned()));
+    let about = |run: &OpenRun| format!("{}, {}", run.workflow, words::moment(run.started_at));
+    fitting(begun, runs.iter().rev().map(|run| (format!("{:#}", run.run), about(run))).chain(latest))
+}
+
+/// The open gates of the run that was typed; of all runs if none was.
+fn gates(begun: &OsStr) -> Vec<CompletionCandidate> {
+    let runs = chosen();
+    fitting(begun, runs.iter().flat_map(|run| run.open_gates().map(|gate| (gate.to_owned(), format!("run {:#}", run.run)))))
+}
+
+fn steps(begun: &OsStr) -> Vec<CompletionCandidate> {
+    let runs = chosen();
+    let steps = runs.iter().flat_map(|run| run.open.keys().filter_map(|step| Some((step, run.activity(*step)?))));
+    fitting(begun, steps.map(|(step, activity)| (step.0.to_string(), activity.summary.clone())))
+}
+
+fn chosen() -> Vec<OpenRun> {
+    let typed = typed();
+    let Some(books) = books(&typed) else { return Vec::new() };
+    let mut runs = books.runs().runs;
+    runs.retain(|run| run.ended.is_none());
+    let named = typed.iter().skip(2).find_map(|word| books.resolve(word).ok());
+    runs.retain(|run| named.is_none_or(|named| named == run.run));
+    runs
+}
+
+fn contexts(begun: &OsStr) -> Vec<CompletionCandidate> {
+    let connection = Connection { kubeconfig: value_of(&typed(), "--kubeconfig"), context: None };
+    fitting(begun, connection.contexts().into_iter().map(|name| (name, String::new())))
+}

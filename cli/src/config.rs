@@ -1,0 +1,396 @@
+//! The config file: options that need not be typed each time.
+//!
+//! A setting stands for an option of the same meaning and is put on the command line behind what was typed, unless that has the option
+//! already. So commands know nothing of the file.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use clap::parser::ValueSource;
+use clap::{ArgMatches, ValueEnum as _};
+use serde_json::{Map, Value};
+use windlass_activities::windows::Calendar;
+
+use crate::failure::{Failure, Kind};
+use crate::ui::Format;
+use crate::{help, notify, text_file, words, zone};
+
+/// The variable that names another file; empty for none.
+const VARIABLE: &str = "WINDLASS_CONFIG";
+
+/// One thing that can be set.
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) struct Setting {
+    /// The key, with a dot for what stands under another one.
+    pub(crate) key: &'static str,
+    /// The option that it stands for.
+    option: Option<&'static str>,
+    /// Options that take its place when they are typed.
+    unless: &'static [&'static str],
+    /// What it is for, and a value, for a new file.
+    about: &'static str,
+    example: &'static str,
+}
+
+/// The key under which notifications stand.
+const NOTIFY: &str = "notify";
+pub(crate) const NOTIFY_COMMAND: &str = "notify.command";
+const BELL: &str = "notify.bell";
+
+pub(crate) static SETTINGS: [Setting; 9] = [
+    Setting {
+        key: "window",
+        option: Some("window"),
+        unless: &["window", "windows"],
+        about: "When work is allowed; several as a list.",
+        example: "Sat,Sun 22:00-06:00 Europe/Berlin",
+    },
+    Setting {
+        key: "blackout",
+        option: Some("blackout"),
+        // A freeze holds besides those that are typed: the command line adds to it.
+        unless: &[],
+        about: "Days without work, and why; several as a list. They apply in addition to --blackout.",
+        example: "2026-12-24..2027-01-02 year end",
+    },
+    Setting {
+        key: "expect-hop",
+        option: Some("expect-hop"),
+        unless: &["expect-hop"],
+        about: "Longest expected control-plane update.",
+        example: "4h",
+    },
+    Setting {
+        key: "expect-node",
+        option: Some("expect-node"),
+        unless: &["expect-node"],
+        about: "Longest expected time for a node to drain, reboot and return.",
+        example: "12m",
+    },
+    Setting {
+        key: "probes",
+        option: Some("probes"),
+        unless: &["probes"],
+        about: "What must be healthy before each disruptive step; relative to this file.",
+        example: "probes.yaml",
+    },
+    Setting {
+        key: "mirror",
+        option: Some("mirror"),
+        unless: &["mirror"],
+        about: "Mirror for journals that have none yet: a directory, or `cluster`.",
+        example: "/mnt/share/windlass",
+    },
+    Setting {
+        key: "output",
+        option: Some("output"),
+        unless: &["output"],
+        about: "Output format: table, json or yaml.",
+        example: "table",
+    },
+    Setting {
+        key: NOTIFY_COMMAND,
+        option: Some(notify::OPTION),
+        unless: &[notify::OPTION],
+        about: "Command to run when a person is needed, and when a run ends.",
+        example: "notify-send windlass \"$WINDLASS_TEXT\"",
+    },
+    Setting { key: BELL, option: None, unless: &[], about: "Whether to ring the terminal bell then, too.", example: "true" },
+];
+
+/// A setting that the file has.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Entry {
+    pub(crate) setting: &'static Setting,
+    pub(crate) values: Vec<String>,
+    /// Its line in the file.
+    pub(crate) line: usize,
+}
+
+/// The file, as far as there is one.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Config {
+    /// Where it is, or would be.
+    pub(crate) path: Option<PathBuf>,
+    pub(crate) entries: Vec<Entry>,
+}
+
+impl Config {
+    /// Reads the file. One that is not there says nothing, unless the environment names it.
+    pub(crate) fn load() -> Result<Self, Failure> {
+        let named = std::env::var_os(VARIABLE).map(PathBuf::from);
+        let Some(path) = named.clone().or_else(usual_path).filter(|path| !path.as_os_str().is_empty()) else {
+            return Ok(Self::default());
+        };
+        if named.is_none() && !path.exists() {
+            return Ok(Self { path: Some(path), entries: Vec::new() });
+        }
+        Self::parse(&path, &text_file::read(&path, "the settings")?)
+    }
+
+    fn parse(path: &Path, text: &str) -> Result<Self, Failure> {
+        let shown = path.display();
+        let refuse = |line: usize, fault: &str, next: &str| Failure::usage(format!("{shown} line {line}: {fault}"), next);
+        let how = "write one `key: value` per line; docs/config.md has an example";
+        let is_comment = |line: &str| line.trim().is_empty() || line.trim_start().starts_with('#');
+        let file = if text.lines().all(is_comment) { Ok(Value::Null) } else { serde_saphyr::from_str(text) };
+        let file = file.map_err(|error| {
+            let fault = error.to_string().lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned();
+            Failure::usage(format!("{shown}: {fault}"), how)
+        })?;
+        let file = match file {
+            Value::Null => Map::new(),
+            Value::Object(file) => file,
+            Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Array(_) => {
+                return Err(refuse(1, "it has no settings", how));
+            }
+        };
+        let mut entries = Vec::new();
+        for (key, value) in flattened(file) {
+            let line = line_of(text, &key);
+            let Some(setting) = SETTINGS.iter().find(|setting| setting.key == key) else {
+                let keys = SETTINGS.iter().map(|setting| setting.key).collect::<Vec<_>>().join(", ");
+                return Err(refuse(line, &format!("there is no setting {key}"), &format!("the settings are {keys}")));
+            };
+            let values = texts(&value)
+                .ok_or_else(|| refuse(line, &format!("{key} has no value"), &format!("write it as in: {}", setting.sample())))?;
+            entries.push(Entry { setting, values, line });
+        }
+        let config = Self { path: Some(path.to_owned()), entries };
+        config.check().map_err(|(line, fault, next)| refuse(line, &fault, &next))?;
+        Ok(config)
+    }
+
+    fn entry(&self, key: &str) -> Option<&Entry> {
+        self.entries.iter().find(|entry| entry.setting.key == key)
+    }
+
+    fn values(&self, key: &str) -> &[String] {
+        self.entry(key).map(|entry| entry.values.as_slice()).unwrap_or_default()
+    }
+
+    /// Looks at every value now, not in the night in which it is needed: the line, the mistake, and how to write it.
+    fn check(&self) -> Result<(), (usize, String, String)> {
+        if let Err(error) = Calendar::from_flags(self.values("window"), self.values("blackout"), zone::name()) {
+            let entry = self.entry("window").or(self.entry("blackout"));
+            let failure = Failure::with_advice(Kind::Usage, &error.to_string(), "docs/windows.md describes the format");
+            return Err((entry.map_or(1, |entry| entry.line), failure.message, failure.next));
+        }
+        for entry in &self.entries {
+            let Setting { key, .. } = entry.setting;
+            let value = entry.values.first().map_or("", String::as_str);
+            let is_good = match *key {
+                "expect-hop" | "expect-node" => words::parse_duration(value).is_ok(),
+                "output" => Format::from_str(value, true).is_ok(),
+                "probes" => self.beside(value).is_file(),
+                BELL => matches!(value, "true" | "false"),
+                _ => true,
+            };
+            if !is_good || (entry.values.len() > 1 && !matches!(*key, "window" | "blackout")) {
+                let shown = entry.values.join(", ");
+                let fault = if *key == "probes" && entry.values.len() == 1 {
+                    format!("probes: there is no file {}", self.beside(value).display())
+                } else {
+                    format!("{shown:?} is not a valid value of {key}")
+                };
+                return Err((entry.line, fault, format!("write it as in: {}", entry.setting.sample())));
+            }
+        }
+        Ok(())
+    }
+
+    /// A path in the file, seen from the file's folder.
+    fn beside(&self, path: &str) -> PathBuf {
+        self.path.as_deref().and_then(Path::parent).map_or_else(|| PathBuf::from(path), |folder| folder.join(path))
+    }
+
+    /// Whether the terminal rings when a person is needed.
+    pub(crate) fn bell(&self) -> bool {
+        self.values(BELL).first().is_none_or(|value| value == "true")
+    }
+
+    /// What takes part in a command: its options that were not typed. `has_mirror` says whether the journal knows its mirror already.
+    pub(crate) fn taking_part(&self, matches: &ArgMatches, has_mirror: impl Fn() -> bool) -> Vec<&Entry> {
+        if self.entries.is_empty() {
+            return Vec::new();
+        }
+        let mut root = help::command();
+        root.build();
+        let (mut command, mut options) = (&root, matches);
+        while let Some((name, inner)) = options.subcommand()
+            && let Some(next) = command.find_subcommand(name)
+        {
+            (command, options) = (next, inner);
+        }
+        let has = |long: &str| command.get_arguments().find(|arg| arg.get_long() == Some(long));
+        let is_typed = |long: &&str| {
+            let source = has(long).and_then(|arg| options.value_source(arg.get_id().as_str()));
+            matches!(source, Some(ValueSource::CommandLine | ValueSource::EnvVariable))
+        };
+        let applies = |entry: &&Entry| {
+            let Some(option) = entry.setting.option else { return false };
+            let open = has(option).is_some() && !entry.setting.unless.iter().any(|long| is_typed(&long));
+            open && !(option == "mirror" && has_mirror())
+        };
+        self.entries.iter().filter(applies).collect()
+    }
+
+    /// Where the file is, for people.
+    pub(crate) fn place(&self) -> String {
+        self.path.as_ref().map(|path| path.display().to_string()).unwrap_or_default()
+    }
+
+    /// The options that these settings stand for.
+    pub(crate) fn options(&self, entries: &[&Entry]) -> Vec<OsString> {
+        let mut options = Vec::new();
+        for entry in entries {
+            for value in &entry.values {
+                let value = if entry.setting.key == "probes" { self.beside(value).display().to_string() } else { value.clone() };
+                options.extend(entry.setting.option.map(|option| OsString::from(format!("--{option}={value}"))));
+            }
+        }
+        options
+    }
+}
+
+impl Setting {
+    /// Whether it decides what a run does, and so is named beside its plan.
+    pub(crate) fn is_about_the_run(&self) -> bool {
+        !matches!(self.key, "output" | NOTIFY_COMMAND)
+    }
+
+    /// A line as it may stand in the file.
+    fn sample(&self) -> String {
+        format!("{}: {}", self.key.rsplit('.').next().unwrap_or(self.key), self.example)
+    }
+}
+
+/// A file to begin with: every setting, commented out.
+pub(crate) fn template() -> String {
+    let mut text = "# Defaults for windlass. Command-line options and environment variables override them.\n".to_owned();
+    let mut section = "";
+    for setting in &SETTINGS {
+        let parent = setting.key.split_once('.').map_or("", |(parent, _)| parent);
+        text.push_str(&format!("\n# {}\n", setting.about));
+        if parent != section {
+            text.push_str(&format!("#{parent}:\n"));
+            section = parent;
+        }
+        text.push_str(&format!("#{}{}\n", if parent.is_empty() { "" } else { "  " }, setting.sample()));
+    }
+    text
+}
+
+/// In the XDG folder for settings.
+fn usual_path() -> Option<PathBuf> {
+    let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    let folder = absolute("XDG_CONFIG_HOME").or_else(|| absolute("HOME").map(|home| home.join(".config")))?;
+    Some(folder.join("windlass/config.yaml"))
+}
+
+/// The options of the command that is carried out.
+pub(crate) fn innermost(mut matches: &ArgMatches) -> &ArgMatches {
+    while let Some((_, inner)) = matches.subcommand() {
+        matches = inner;
+    }
+    matches
+}
+
+/// Keys under `notify` get its name and a dot before their own.
+fn flattened(file: Map<String, Value>) -> Vec<(String, Value)> {
+    let mut flat = Vec::new();
+    for (key, value) in file {
+        match value {
+            Value::Object(inner) if key == NOTIFY => {
+                flat.extend(inner.into_iter().map(|(below, value)| (format!("{key}.{below}"), value)));
+            }
+            value => flat.push((key, value)),
+        }
+    }
+    flat
+}
+
+/// The line in which a key stands.
+fn line_of(text: &str, key: &str) -> usize {
+    let (parent, name) = key.split_once('.').map_or((None, key), |(parent, name)| (Some(parent), name));
+    let is_key = |line: &str, name: &str| {
+        let line = line.trim_start().trim_start_matches(['"', '\'', '{', ' ']);
+        line.strip_prefix(name).is_some_and(|rest| rest.trim_start_matches(['"', '\'']).trim_start().starts_with(':'))
+    };
+    let begin = parent.and_then(|parent| text.lines().position(|line| is_key(line, parent))).unwrap_or(0);
+    text.lines().skip(begin).position(|line| is_key(line, name)).map_or(begin, |line| begin + line) + 1
+}
+
+/// One value or several, as text.
+fn texts(value: &Value) -> Option<Vec<String>> {
+    let text = |value: &Value| match value {
+        Value::String(text) if !text.trim().is_empty() => Some(text.trim().to_owned()),
+        Value::Bool(value) => Some(value.to_string()),
+        Value::Number(value) => Some(value.to_string()),
+        Value::String(_) | Value::Null | Value::Array(_) | Value::Object(_) => None,
+    };
+    match value {
+        Value::Array(values) if !values.is_empty() => values.iter().map(text).collect(),
+        value => text(value).map(|text| vec![text]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PATH: &str = "/etc/windlass/config.yaml";
+
+    fn parsed(text: &str) -> Result<Config, Failure> {
+        Config::parse(Path::new(PATH), text)
+    }
+
+    #[test]
+    fn a_mistake_is_named_with_its_line() {
+        let check = |text: &str, line: usize, fault: &str| {
+            let failure = parsed(text).unwrap_err();
+            let message = failure.message.strip_prefix(&format!("{PATH} line {line}: ")).unwrap_or(&failure.message);
+            assert!(message.starts_with(fault), "{text:?}: {}", failure.message);
+            assert!(!failure.next.is_empty());
+        };
+        check("output: table\nwindwo: x", 2, "there is no setting windwo");
+        check("window: Sat 22:00-06:00", 1, "window \"Sat 22:00-06:00\" names no time zone");
+        check("\n\nexpect-hop: soon", 3, "\"soon\" is not a valid value of expect-hop");
+        check("output: [json, yaml]", 1, "\"json, yaml\" is not a valid value of output");
+        check("probes: gone.yaml", 1, "probes: there is no file /etc/windlass/gone.yaml");
+        check("mirror:\n", 1, "mirror has no value");
+        check("output: json\nnotify:\n  bell: loud", 3, "\"loud\" is not a valid value of notify.bell");
+        check("notify:\n  comand: x", 2, "there is no setting notify.comand");
+        check("- window", 1, "it has no settings");
+    }
+
+    #[test]
+    fn a_new_file_changes_nothing_and_its_lines_are_good() {
+        assert_eq!(parsed(&template()).unwrap().entries, []);
+        // A comment has one space behind its mark, a setting none or the two of its indentation.
+        let is_setting = |line: &&str| !line.starts_with(' ') || line.starts_with("  ");
+        let template = template();
+        let lines = template.lines().filter_map(|line| line.strip_prefix('#')).filter(is_setting);
+        let text = lines.filter(|line| !line.contains("probes")).collect::<Vec<_>>().join("\n");
+        assert_eq!(parsed(&text).unwrap().entries.len(), SETTINGS.len() - 1, "{text}");
+    }
+
+    /// Catches: the file wins over what was typed, or a freeze is lost because another one is typed.
+    #[test]
+    fn what_is_typed_wins_and_a_freeze_stays() {
+        let config = parsed("window: Sat 22:00-06:00 UTC\nblackout: 2026-12-24 year end\noutput: json\nmirror: /mnt").unwrap();
+        let check = |line: &str, has_mirror: bool, expect: &str| {
+            let matches = help::command().try_get_matches_from(shlex::split(line).unwrap()).unwrap();
+            let entries = config.taking_part(&matches, || has_mirror);
+            let keys: Vec<&str> = entries.iter().map(|entry| entry.setting.key).collect();
+            assert_eq!(keys.join(" "), expect, "{line}");
+        };
+        check("windlass plan eus-update --to 4.18", false, "blackout output window");
+        check("windlass start eus-update --to 4.18", false, "blackout mirror output window");
+        check("windlass start eus-update --to 4.18", true, "blackout output window");
+        check("windlass plan eus-update --window 'Sun 22:00-06:00 UTC' --blackout 2026-12-27", false, "blackout output");
+        check("windlass -o yaml plan eus-update --windows FILE", false, "blackout");
+        check("windlass start --mirror none --plan FILE", false, "output");
+        check("windlass list", false, "output");
+    }
+}

@@ -1,0 +1,29 @@
+//! What ended runs of a journal left paused on a cluster, for the run that continues.
+
+use std::path::Path;
+
+use windlass_activities::{ClusterId, PoolName};
+use windlass_workflows::paused_pool;
+
+use crate::books::Books;
+
+/// The pools that runs of this journal left paused and that no later run took over.
+pub(crate) fn left_paused(dir: &Path, cluster: &ClusterId) -> Vec<PoolName> {
+    // Without a journal no run of ours left anything; what is damaged is told by whoever opens it to write.
+    let Ok(books) = Books::open(dir) else { return Vec::new() };
+    let (runs, cluster) = (books.runs().runs, cluster.to_string());
+    let has_left = |run: &&windlass_engine::OpenRun| {
+        run.ended.is_some() && run.cluster.as_ref() == Some(&cluster) && run.held.keys().any(|key| paused_pool(key).is_some())
+    };
+    let leaving: Vec<_> = runs.iter().filter(has_left).collect();
+    if leaving.is_empty() {
+        return Vec::new();
+    }
+    let holders = books.last_holders(&runs);
+    let mut pools = Vec::new();
+    for run in leaving {
+        let is_last = |key: &&String| holders.get(&(Some(cluster.clone()), (*key).clone())) == Some(&run.run);
+        pools.extend(run.held.keys().filter(is_last).filter_map(|key| paused_pool(key)).map(PoolName::new));
+    }
+    pools
+}

@@ -1,0 +1,64 @@
+//! Where news of runs comes from, and how a person's answers reach them.
+
+use std::sync::Arc;
+
+use tokio::sync::broadcast::Receiver;
+use tokio::sync::broadcast::error::RecvError;
+use windlass_engine::control::Request;
+use windlass_engine::remote::{Heard, Watch};
+use windlass_engine::{Clock, Update, WorkerHandle};
+
+use crate::failure::Failure;
+use crate::tell;
+
+/// Where news comes from.
+pub(crate) enum Feed {
+    /// The worker of this process.
+    Local(Receiver<Update>),
+    /// The worker of another process.
+    Remote(Watch),
+}
+
+impl Feed {
+    /// The next news; `None` when the worker has gone.
+    pub(super) async fn next(&mut self) -> Option<Heard> {
+        match self {
+            Self::Local(updates) => match updates.recv().await {
+                Ok(update) => Some(Heard::Update(update)),
+                Err(RecvError::Lagged(missed)) => Some(Heard::Missed(missed)),
+                Err(RecvError::Closed) => None,
+            },
+            Self::Remote(watch) => watch.next().await.ok().flatten(),
+        }
+    }
+}
+
+/// How a person's answer reaches the run.
+pub(crate) enum Teller {
+    /// The worker of this process.
+    Local(WorkerHandle),
+    /// Whoever holds the journal.
+    Remote(std::path::PathBuf, Arc<dyn Clock>),
+}
+
+/// Stops a worker of this process, which then ends by itself; `true` if there is none to wait for.
+pub(super) fn stop(teller: &Teller) -> bool {
+    match teller {
+        Teller::Local(handle) => {
+            handle.stop();
+            false
+        }
+        Teller::Remote(..) => true,
+    }
+}
+
+/// Passes a request on.
+pub(super) async fn deliver(teller: &Teller, request: Request) -> Result<(), Failure> {
+    match teller {
+        Teller::Local(handle) => match handle.tell(request).await {
+            // Decided by somebody else in this very moment.
+            Ok(Ok(()) | Err(_)) | Err(_) => Ok(()),
+        },
+        Teller::Remote(dir, clock) => tell::tell(dir, clock, request).await.map(drop),
+    }
+}

@@ -1,0 +1,71 @@
+//! What of a wait is printed, line by line, where nothing can be drawn.
+
+use std::time::Duration;
+
+use windlass_activities::condition::Severity;
+use windlass_engine::{Progress, Timestamp};
+
+use crate::render::cause;
+
+/// A wait that changes its words all the time is printed so often at the most.
+const AGAIN: Duration = Duration::from_secs(60);
+
+/// What was printed of a wait, and when.
+pub(super) struct Printed {
+    at: Timestamp,
+    /// All problems; the first finding if there are none.
+    pub(super) lines: Vec<String>,
+    is_grave: bool,
+}
+
+impl Printed {
+    /// What would be printed now.
+    pub(super) fn new(progress: &Progress, at: Timestamp) -> Self {
+        let findings = cause::report(progress).findings;
+        let is_grave = findings.first().is_some_and(|finding| finding.severity <= Severity::Slow);
+        let told = findings.iter().take_while(|finding| finding.severity <= Severity::Slow).count().max(1);
+        let line = |text: String| text.split_whitespace().collect::<Vec<_>>().join(" ");
+        Self { at, lines: findings.iter().take(told).map(|finding| line(cause::marked(finding))).collect(), is_grave }
+    }
+
+    /// Whether it is printed after what was printed before: a new problem at once, other words after a while.
+    pub(super) fn is_news_after(&self, known: &Self) -> bool {
+        let is_new_problem =
+            self.is_grave && !self.lines.iter().all(|line| known.lines.iter().any(|other| is_alike(line, other)));
+        self.lines != known.lines && (is_new_problem || self.at.since(known.at) >= AGAIN)
+    }
+}
+
+/// Whether two lines have the same words, and other numbers at most.
+fn is_alike(one: &str, other: &str) -> bool {
+    let words = |text: &str| -> Vec<String> {
+        let is_number = |word: &&str| word.trim_matches(|c: char| !c.is_alphanumeric()).chars().all(|c| c.is_ascii_digit());
+        text.split_whitespace().filter(|word| !is_number(word)).map(str::to_owned).collect()
+    };
+    words(one) == words(other)
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_engine::{CommandId, RunId};
+
+    use super::*;
+
+    #[test]
+    fn a_problem_is_printed_at_once_and_in_full_and_numbers_once_a_minute() {
+        let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);
+        let printed = |text: &str, seconds: i64| {
+            let (run, command) = (RunId::from_bytes([1; 16]), CommandId(0));
+            Printed::new(&Progress { run, command, text: text.to_owned(), at: at(seconds), details: None }, at(seconds))
+        };
+        let known = printed("3 of 900 done", 0);
+        assert!(!printed("4 of 900 done", 10).is_news_after(&known));
+        assert!(printed("4 of 900 done", 60).is_news_after(&known));
+        let long = format!("!! node a does not drain: {}", "x".repeat(400));
+        let stuck = printed(&format!("{long};\n!! node b is lost;\n4 of 900 done"), 20);
+        assert_eq!(stuck.lines, [long.as_str(), "!! node b is lost"]);
+        assert!(stuck.is_news_after(&known));
+        assert!(!printed("!! node b is lost", 30).is_news_after(&stuck));
+        assert!(printed("!! node c is lost", 30).is_news_after(&stuck));
+    }
+}

@@ -1,0 +1,266 @@
+//! Calls a person who is not looking: the terminal's bell, and a command of the user's own.
+//!
+//! Each thing that needs a person calls once, also when another process goes on with the run. What the command does never holds up the
+//! run, and its failure is only reported.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process_group};
+use serde::Serialize;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::process::{Child, Command};
+use tokio::task::JoinSet;
+use windlass_engine::archive::Redactor;
+use windlass_engine::view::RunStatus;
+use windlass_engine::{CommandId, RunEnd, Timestamp};
+
+use crate::app::App;
+use crate::live::Board;
+use crate::render::logbook;
+use crate::ui::Ui;
+use crate::words;
+
+/// The option that names the command.
+pub(crate) const OPTION: &str = "notify";
+
+/// How long the command may take: a message is sent within seconds.
+const LIMIT: Duration = Duration::from_secs(15);
+
+/// The file beside the journal with what was called for.
+const FILE: &str = "notified.json";
+
+/// A message is read on a phone.
+const LONGEST_TEXT: usize = 300;
+
+/// How much is kept of what the command prints on stderr.
+const LONGEST_COMPLAINT: u64 = 4096;
+
+/// How a person is called.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Channels {
+    /// A command line for the shell.
+    pub(crate) command: Option<String>,
+    /// Whether it was typed, and not in the config file.
+    pub(crate) is_typed: bool,
+    /// Whether the terminal rings.
+    pub(crate) bell: bool,
+}
+
+/// What a person is told. The command gets it as JSON and as variables.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub(crate) struct Notice {
+    /// `gate`, `parked`, `stuck` or `ended`.
+    event: &'static str,
+    run: String,
+    workflow: String,
+    cluster: String,
+    /// The gate that waits for approval.
+    gate: String,
+    /// What happened, in one line.
+    text: String,
+    /// What to type next.
+    next: String,
+}
+
+/// A notice, and what tells it from others.
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct Need {
+    key: String,
+    notice: Notice,
+}
+
+/// Remembers what it called for.
+pub(crate) struct Notifier {
+    ui: Ui,
+    channels: Channels,
+    store: Option<PathBuf>,
+    called: BTreeSet<String>,
+    calls: JoinSet<Result<(), String>>,
+}
+
+impl Notifier {
+    /// For the process that drives the runs.
+    pub(crate) fn driving(app: &App, dir: &Path) -> Self {
+        Self::new(app.ui.clone(), app.notify.clone(), Some(dir.join(FILE)))
+    }
+
+    /// For a process that looks on: its own terminal rings. The command in the config file is called by the worker.
+    pub(crate) fn following(app: &App) -> Self {
+        let mut channels = app.notify.clone();
+        channels.command = channels.command.filter(|_| channels.is_typed);
+        Self::new(app.ui.clone(), channels, None)
+    }
+
+    fn new(ui: Ui, channels: Channels, store: Option<PathBuf>) -> Self {
+        // Without the file a person is called once more, which does no harm.
+        let read = |path: &PathBuf| serde_json::from_slice(&fs::read(path).ok()?).ok();
+        let called = store.as_ref().and_then(read).unwrap_or_default();
+        Self { ui, channels, store, called, calls: JoinSet::new() }
+    }
+
+    /// Calls for whatever is new in a run. Returns what went wrong with earlier calls.
+    pub(crate) fn look(&mut self, board: &Board, now: Timestamp) -> Vec<String> {
+        let needs = needs(board, now);
+        let run = board.view.state.run.to_string();
+        // The reasons of a wait come and go: what is stuck has called until its step is over.
+        let is_live = |key: &str| board.view.current().any(|step| key.starts_with(&stuck_key(&run, step.command)));
+        let before = self.called.len();
+        self.called.retain(|key| !key.starts_with(&run) || needs.iter().any(|need| need.key == *key) || is_live(key));
+        let mut changed = self.called.len() != before;
+        for need in needs {
+            if self.called.insert(need.key) {
+                changed = true;
+                self.call(need.notice);
+            }
+        }
+        if changed {
+            self.save();
+        }
+        std::iter::from_fn(|| self.calls.try_join_next()).filter_map(trouble).collect()
+    }
+
+    /// Waits for the calls that are under way; each has its limit.
+    pub(crate) async fn finish(&mut self) -> Vec<String> {
+        let mut lines = Vec::new();
+        while let Some(ended) = self.calls.join_next().await {
+            lines.extend(trouble(ended));
+        }
+        lines
+    }
+
+    fn call(&mut self, notice: Notice) {
+        if self.channels.bell {
+            self.ui.ring();
+        }
+        if let Some(command) = self.channels.command.clone() {
+            self.calls.spawn(deliver(command, without_secrets(notice)));
+        }
+    }
+
+    fn save(&self) {
+        let Some(path) = &self.store else { return };
+        let text = serde_json::to_vec(&self.called).unwrap_or_default();
+        if let Err(error) = fs::write(path, text) {
+            tracing::warn!(%error, "could not save which notifications were sent");
+        }
+    }
+}
+
+fn stuck_key(run: &str, step: CommandId) -> String {
+    format!("{run}/stuck/{}/", step.0)
+}
+
+/// What needs a person in a run now, and its end.
+fn needs(board: &Board, now: Timestamp) -> Vec<Need> {
+    let state = &board.view.state;
+    let (run, short) = (state.run.to_string(), format!("{:#}", state.run));
+    let need = |event, key: String, gate: &str, text: &str, next: String| Need {
+        key,
+        notice: Notice {
+            event,
+            run: run.clone(),
+            workflow: state.workflow.clone(),
+            cluster: state.cluster.clone().unwrap_or_default(),
+            gate: gate.to_owned(),
+            text: words::one_line(text, LONGEST_TEXT),
+            next,
+        },
+    };
+    if let Some(end) = &state.ended {
+        let took = words::duration(state.last_at.since(state.started_at));
+        let (why, next) = match end {
+            RunEnd::Completed(_) => (String::new(), String::new()),
+            RunEnd::Failed(error) | RunEnd::Cancelled(error) => (format!(": {error}"), format!("windlass history {short}")),
+        };
+        let text = format!("{} {} after {took}{why}", state.workflow, RunStatus::of(state));
+        return vec![need("ended", format!("{run}/ended"), "", &text, next)];
+    }
+    let mut needs = Vec::new();
+    if let Some(why) = &state.parked {
+        let text = format!("parked: {}", logbook::park_reason(why));
+        needs.push(need("parked", format!("{run}/parked"), "", &text, format!("windlass explain {short}")));
+    }
+    for gate in board.view.open_gates() {
+        let opened = gate.opened_at.map_or(0, |at| at.as_micros());
+        let text = format!("gate {} needs approval: {}", gate.name, gate.text);
+        let next = format!("windlass approve {short} {} --reason '…'", gate.name);
+        needs.push(need("gate", format!("{run}/gate/{}/{opened}", gate.name), &gate.name, &text, next));
+    }
+    if let Some((step, why)) = board.at(now).trouble() {
+        // What follows the second colon changes while it lasts.
+        let subject = why.split('(').next().unwrap_or(&why).splitn(3, ':').take(2).collect::<Vec<_>>().join(":");
+        let key = format!("{}{}", stuck_key(&run, step.command), subject.trim());
+        needs.push(need("stuck", key, "", &why, format!("windlass explain {short}")));
+    }
+    needs
+}
+
+/// Others may read a message than read the journal.
+fn without_secrets(notice: Notice) -> Notice {
+    match Redactor::new(&[]) {
+        Ok(mut redactor) => Notice { text: redactor.scrub(&notice.text), ..notice },
+        Err(_) => Notice { text: String::new(), ..notice },
+    }
+}
+
+fn trouble(ended: Result<Result<(), String>, tokio::task::JoinError>) -> Option<String> {
+    let cause = match ended {
+        Ok(Ok(())) => return None,
+        Ok(Err(cause)) => cause,
+        Err(error) => error.to_string(),
+    };
+    Some(format!("the notify command {cause}; the run continues"))
+}
+
+/// Runs the command; the error says how it failed.
+async fn deliver(command: String, notice: Notice) -> Result<(), String> {
+    let run = notice.run[notice.run.len().saturating_sub(8)..].to_owned();
+    let variables = [
+        ("EVENT", notice.event),
+        ("RUN", &run),
+        ("WORKFLOW", &notice.workflow),
+        ("CLUSTER", &notice.cluster),
+        ("GATE", &notice.gate),
+        ("TEXT", &notice.text),
+        ("NEXT", &notice.next),
+    ];
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-c", &command]).envs(variables.map(|(name, value)| (format!("WINDLASS_{name}"), value)));
+    // In a group of its own it outlives a Ctrl-C, and can be ended with all that it started.
+    shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).process_group(0);
+    let mut child = shell.spawn().map_err(|error| format!("could not be started: {error}"))?;
+    let group = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
+    let text = serde_json::to_vec(&notice).unwrap_or_default();
+    let Ok(ended) = tokio::time::timeout(LIMIT, ended(&mut child, &text)).await else {
+        if let Some(group) = group {
+            // It may have ended in this very moment.
+            let _ = kill_process_group(group, Signal::KILL);
+        }
+        return Err(format!("did not end within {} s and was stopped", LIMIT.as_secs()));
+    };
+    ended
+}
+
+async fn ended(child: &mut Child, text: &[u8]) -> Result<(), String> {
+    if let Some(mut stdin) = child.stdin.take() {
+        // Whoever takes the variables need not read.
+        let _ = stdin.write_all(text).await;
+    }
+    let mut said = Vec::new();
+    if let Some(mut stderr) = child.stderr.take() {
+        // Only read for the message; the rest is read so that the command can end.
+        let _ = (&mut stderr).take(LONGEST_COMPLAINT).read_to_end(&mut said).await;
+        let _ = tokio::io::copy(&mut stderr, &mut tokio::io::sink()).await;
+    }
+    let status = child.wait().await.map_err(|error| error.to_string())?;
+    let said = String::from_utf8_lossy(&said);
+    let last = said.lines().rfind(|line| !line.trim().is_empty()).map(|line| format!(": {line}")).unwrap_or_default();
+    if status.success() { Ok(()) } else { Err(format!("failed ({status}){last}")) }
+}
+
+#[cfg(test)]
+mod tests;

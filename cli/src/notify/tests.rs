@@ -1,0 +1,155 @@
+use std::path::Path;
+
+use serde_json::Value;
+use windlass_activities::condition::{Finding, Severity, WaitReport};
+use windlass_engine::view::RunView;
+use windlass_engine::{ActivityError, Effect, Event, Json, ParkReason, Progress, Record, RunId, Timestamp};
+
+use super::*;
+use crate::ui::{Detail, Format};
+
+/// A run that grows, and who is called for it.
+struct Scene {
+    board: Board,
+    dir: tempfile::TempDir,
+    notifier: Notifier,
+}
+
+const RUN: [u8; 16] = [0xab; 16];
+
+/// Everything has lasted for hours by then.
+const LATER: Timestamp = Timestamp::from_micros(36_000_000_000);
+
+fn record(seq: u64, event: Event) -> Record {
+    let at = Timestamp::from_micros(i64::try_from(seq).unwrap_or(0) * 60_000_000);
+    Record { global: seq, run: RunId::from_bytes(RUN), seq, at, event }
+}
+
+fn notifier(dir: &Path, command: &str) -> Notifier {
+    let channels = Channels { command: Some(command.to_owned()), is_typed: true, bell: false };
+    Notifier::new(Ui::new(Format::Table, Detail::Normal, false), channels, Some(dir.join(FILE)))
+}
+
+impl Scene {
+    fn new() -> Self {
+        let started = Event::RunStarted {
+            workflow: "eus-update".to_owned(),
+            revision: 1,
+            build: "0.1.0".to_owned(),
+            input: Json::null(),
+            cluster: Some("c1".to_owned()),
+            by: "ana@bastion".to_owned(),
+        };
+        let dir = tempfile::tempdir().unwrap();
+        let notifier = notifier(dir.path(), &write_to(dir.path()));
+        Self { board: Board::new(RunView::begin(&record(1, started)).unwrap()), dir, notifier }
+    }
+
+    /// Another process goes on with the run.
+    fn resume(&mut self) {
+        self.notifier = notifier(self.dir.path(), &write_to(self.dir.path()));
+    }
+
+    fn happens(&mut self, event: Event) {
+        assert!(self.board.apply(&record(self.board.view.state.next_seq, event)));
+    }
+
+    /// Looks twice, and returns what the command was told since the last time.
+    async fn calls(&mut self) -> Vec<Value> {
+        for _ in 0..2 {
+            assert_eq!(self.notifier.look(&self.board, LATER), Vec::<String>::new());
+        }
+        assert_eq!(self.notifier.finish().await, Vec::<String>::new());
+        let file = self.dir.path().join("calls");
+        let text = fs::read_to_string(&file).unwrap_or_default();
+        let _ = fs::remove_file(&file);
+        text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    }
+}
+
+fn write_to(dir: &Path) -> String {
+    format!("{{ cat; echo; }} >> {}/calls", dir.display())
+}
+
+fn wait(command: u32) -> Event {
+    Event::ActivityScheduled {
+        command: CommandId(command),
+        activity: "await-pool".to_owned(),
+        class: Effect::Observe,
+        input: Json::null(),
+        summary: "wait for pool worker".to_owned(),
+        site: "eus.rs:1".to_owned(),
+        approval: None,
+    }
+}
+
+fn gate(command: u32) -> Event {
+    Event::GateOpened {
+        command: CommandId(command),
+        gate: "go".to_owned(),
+        text: "Unpause pool worker?\nIts nodes reboot.".to_owned(),
+        site: "eus.rs:2".to_owned(),
+    }
+}
+
+/// Catches: a gate, a parked run or an end that calls nobody, or calls twice.
+#[tokio::test]
+async fn each_event_calls_once() {
+    let mut scene = Scene::new();
+    assert!(scene.calls().await.is_empty());
+
+    scene.happens(gate(0));
+    let calls = scene.calls().await;
+    let [call] = calls.as_slice() else { panic!("{calls:?}") };
+    assert_eq!((&call["event"], &call["gate"], &call["cluster"]), (&"gate".into(), &"go".into(), &"c1".into()));
+    assert_eq!(call["text"], "gate go needs approval: Unpause pool worker? Its nodes reboot.");
+    assert_eq!(call["next"], "windlass approve abababab go --reason '…'");
+    scene.resume();
+    assert!(scene.calls().await.is_empty(), "the gate has called already");
+
+    scene.happens(wait(1));
+    let error = ActivityError::transient("conflict", "it changed");
+    let why = ParkReason::RetriesExhausted { command: CommandId(1), summary: "wait".to_owned(), attempts: 3, error };
+    scene.happens(Event::RunParked { why });
+    let calls = scene.calls().await;
+    assert_eq!(calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(), ["parked"]);
+
+    scene.happens(Event::RunFailed { error: "the graph moved".to_owned() });
+    let calls = scene.calls().await;
+    assert_eq!(calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(), ["ended"]);
+    assert!(calls[0]["text"].as_str().unwrap().ends_with(": the graph moved"), "{calls:?}");
+}
+
+/// Catches: a blocked drain that calls nobody, or calls again whenever its numbers change.
+#[tokio::test]
+async fn a_drain_that_hangs_calls_once() {
+    let mut scene = Scene::new();
+    scene.happens(wait(0));
+    let mut says = |scene: &mut Scene, severity, text: &str| {
+        let since = Some(Timestamp::from_micros(0));
+        let finding = Finding { severity, text: text.to_owned(), since, look: None, remedy: None };
+        let details = Json::of(&WaitReport { findings: vec![finding], ..WaitReport::default() }).unwrap();
+        let (run, command, at) = (RunId::from_bytes(RUN), CommandId(0), Timestamp::from_micros(0));
+        scene.board.hear(&Progress { run, command, text: text.to_owned(), at, details: Some(details) });
+    };
+    says(&mut scene, Severity::Waiting, "node worker-1 drains");
+    assert!(scene.calls().await.is_empty());
+    says(&mut scene, Severity::Problem, "node worker-0 does not drain: 2 pods are left");
+    let calls = scene.calls().await;
+    assert_eq!(calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(), ["stuck"]);
+    assert_eq!(calls[0]["text"], "stuck: node worker-0 does not drain: 2 pods are left");
+    says(&mut scene, Severity::Waiting, "the API server does not answer");
+    assert!(scene.calls().await.is_empty());
+    says(&mut scene, Severity::Problem, "node worker-0 does not drain: 1 pod is left");
+    assert!(scene.calls().await.is_empty());
+}
+
+#[tokio::test]
+async fn a_command_that_fails_is_only_reported() {
+    let mut scene = Scene::new();
+    scene.notifier = notifier(scene.dir.path(), "echo no such host >&2; exit 6");
+    scene.happens(gate(0));
+    scene.notifier.look(&scene.board, LATER);
+    let lines = scene.notifier.finish().await;
+    assert_eq!(lines, ["the notify command failed (exit status: 6): no such host; the run continues"]);
+}

@@ -1,0 +1,196 @@
+//! The open run of a cluster. It comes before everything else: no other run can start beside it, and the checks of a new plan would only
+//! find what it has changed.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use windlass_activities::preflight::{Check, CheckVerdict, PreflightReport};
+use windlass_activities::{Cluster, Settings, lease};
+use windlass_engine::journal::LockOwner;
+use windlass_engine::{OpenRun, RunId};
+
+use crate::app::App;
+use crate::books::{Books, worker_of};
+use crate::failure::{Failure, Kind};
+use crate::ui::Ui;
+use crate::{ownership, procedure, words};
+
+/// A run of this journal that is open on the cluster at hand.
+#[derive(Debug)]
+pub(crate) struct OpenHere {
+    run: RunId,
+    /// Which run, and whether it is running.
+    line: String,
+    /// The command that continues it, or shows it if it is running.
+    next: String,
+    kind: Kind,
+}
+
+/// The checks that fail because a run is at work.
+const CAUSED: [&str; 9] =
+    ["acknowledgements", "cordons", "health-checks", "leftovers", "nodes", "operators", "pools", "upgradeable", "version"];
+
+/// Connects to the cluster and looks for an open run on it. If the cluster can't be reached, what the journal knows is said first.
+pub(crate) async fn connect(app: &App, settings: Settings) -> Result<(Arc<Cluster>, Option<OpenHere>), Failure> {
+    let mut open = open_runs(app);
+    let cluster = match procedure::connect(app, settings).await {
+        Ok(cluster) => cluster,
+        Err(failure) => {
+            for run in &open {
+                let cluster = run.cluster.as_deref().unwrap_or("unknown");
+                let title = title(run);
+                app.ui.talk(&format!("{title} is open on cluster {cluster}; to continue it: windlass resume {:#}", run.run));
+            }
+            return Err(failure);
+        }
+    };
+    open.retain(|run| run.cluster.as_deref() == Some(cluster.id().as_str()));
+    if open.is_empty() {
+        return Ok((cluster, None));
+    }
+    let dir = app.journal()?;
+    let elsewhere = match ownership::known(&dir)? {
+        // If the lease can't be read, what the journal says counts.
+        Some(us) => lease::adopted_by_others(&cluster, &us).await.unwrap_or_default(),
+        None => BTreeSet::new(),
+    };
+    let last = open.iter().rfind(|run| !elsewhere.contains(&run.run));
+    let worker = worker_of(&dir).await;
+    let here = last.map(|run| OpenHere::of(run, worker.as_ref()));
+    Ok((cluster, here))
+}
+
+/// As [`connect`], for commands that go on all the same: says at once which run is open.
+pub(crate) async fn connect_and_say(app: &App, settings: Settings) -> Result<(Arc<Cluster>, Option<OpenHere>), Failure> {
+    let (cluster, here) = connect(app, settings).await?;
+    if let Some(here) = &here {
+        here.say(&app.ui);
+    }
+    Ok((cluster, here))
+}
+
+/// The runs that have not ended, oldest first. A journal that can't be read is the business of commands that need it.
+fn open_runs(app: &App) -> Vec<OpenRun> {
+    let books = app.journal().and_then(|dir| Books::open(&dir));
+    let runs = books.map(|books| books.runs().runs).unwrap_or_default();
+    runs.into_iter().filter(|run| run.ended.is_none()).collect()
+}
+
+/// `run 8a91c0de (eus-update to 4.18)`
+fn title(run: &OpenRun) -> String {
+    let input = run.input.to_value();
+    let targets = [&input["target"], &input["planned"]["release"]["version"], &input["wanted"]["version"]];
+    let target = targets.into_iter().find_map(|target| target.as_str());
+    let target = target.map(|target| format!(" to {target}")).unwrap_or_default();
+    format!("run {:#} ({}{target})", run.run, run.workflow)
+}
+
+impl OpenHere {
+    fn of(run: &OpenRun, worker: Option<&LockOwner>) -> Self {
+        let (id, title) = (run.run, title(run));
+        let last_active = words::moment(run.last_at);
+        let (kind, line, next) = match (worker, &run.paused) {
+            (Some(owner), None) if run.parked.is_none() => {
+                let since = words::moment(owner.since);
+                let line = format!("{title} is running on this cluster: pid {} on {}, since {since}", owner.pid, owner.host);
+                (Kind::Busy, line, format!("windlass status {id:#} --watch"))
+            }
+            (_, Some(pause)) => {
+                let line = format!("{title} is open on this cluster, paused by {}: {}", pause.by, pause.reason);
+                (Kind::NeedsPerson, line, format!("windlass unpause {id:#} && windlass resume {id:#}"))
+            }
+            (Some(_), None) => {
+                (Kind::NeedsPerson, format!("{title} is parked on this cluster"), format!("windlass explain {id:#}"))
+            }
+            (None, None) => (
+                Kind::NeedsPerson,
+                format!("{title} is open on this cluster and not running, last active {last_active}"),
+                format!("windlass resume {id:#}"),
+            ),
+        };
+        Self { run: id, line, next, kind }
+    }
+
+    /// Says it before anything else.
+    fn say(&self, ui: &Ui) {
+        ui.talk(&self.line);
+        ui.talk(&format!("next: {}\n", self.next));
+    }
+
+    /// Another run can't start beside it.
+    pub(crate) fn refusal(self) -> Failure {
+        Failure::new(self.kind, self.line, self.next)
+    }
+
+    /// The run.
+    pub(crate) fn id(&self) -> RunId {
+        self.run
+    }
+
+    /// What fails while the run is open mostly fails because of it, so the way on is the run's, not that of the check.
+    pub(crate) fn explains(&self, failure: Failure) -> Failure {
+        Failure { next: self.next.clone(), ..failure }
+    }
+
+    /// Why a plan that was just shown can't be carried out now.
+    pub(crate) fn blocks(&self, workflow: &str) -> Failure {
+        Failure::new(Kind::Failed, format!("{workflow} can't start while run {:#} is open", self.run), self.next.clone())
+    }
+
+    /// The same for the checks of a preflight: a pool that the run has paused must not be unpaused by hand.
+    pub(crate) fn explains_checks(&self, report: &mut PreflightReport) {
+        let is_of_run = |check: &&mut Check| check.verdict == CheckVerdict::Block && CAUSED.contains(&check.id.as_str());
+        for check in report.checks.iter_mut().filter(is_of_run) {
+            check.remedy = Some(format!("run {:#} is open, and may be the cause: {}", self.run, self.next));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_engine::view::RunView;
+    use windlass_engine::{Event, Json, Record, Timestamp};
+
+    use super::*;
+
+    fn run(workflow: &str, input: &serde_json::Value) -> OpenRun {
+        let event = Event::RunStarted {
+            workflow: workflow.to_owned(),
+            revision: 1,
+            build: "test".to_owned(),
+            input: Json::of(input).expect("it is JSON"),
+            cluster: Some("c1".to_owned()),
+            by: "ana@bastion".to_owned(),
+        };
+        let record = Record { global: 1, run: RunId::from_bytes([0x8a; 16]), seq: 1, at: Timestamp::from_micros(0), event };
+        RunView::begin(&record).expect("a run begins so").state
+    }
+
+    #[test]
+    fn a_run_is_named_with_where_it_goes() {
+        let check = |workflow: &str, input: &str, expect: &str| {
+            let input = serde_json::from_str(input).expect("it is JSON");
+            assert_eq!(title(&run(workflow, &input)), format!("run 8a8a8a8a ({expect})"));
+        };
+        check("eus-update", r#"{"target": "4.18"}"#, "eus-update to 4.18");
+        check("cluster-update", r#"{"wanted": {"version": "4.16.30"}}"#, "cluster-update to 4.16.30");
+        check(
+            "cluster-update",
+            r#"{"wanted": "newest", "planned": {"release": {"version": "4.16.31"}}}"#,
+            "cluster-update to 4.16.31",
+        );
+        check("sdn-to-ovn", "{}", "sdn-to-ovn");
+    }
+
+    #[test]
+    fn one_command_goes_on_with_it() {
+        let owner = LockOwner { pid: 4242, host: "bastion".to_owned(), since: Timestamp::from_micros(0) };
+        let run = run("eus-update", &serde_json::json!({"target": "4.18"}));
+        let idle = OpenHere::of(&run, None).refusal();
+        assert_eq!((idle.kind, idle.next.as_str()), (Kind::NeedsPerson, "windlass resume 8a8a8a8a"));
+        assert!(idle.message.starts_with("run 8a8a8a8a (eus-update to 4.18) is open on this cluster and not running"));
+        let driven = OpenHere::of(&run, Some(&owner)).refusal();
+        assert_eq!((driven.kind, driven.next.as_str()), (Kind::Busy, "windlass status 8a8a8a8a --watch"));
+        assert!(driven.message.contains("pid 4242 on bastion"), "{}", driven.message);
+    }
+}

@@ -1,0 +1,58 @@
+//! A temporary change in words: what is changed, and how to revert it by hand.
+
+use windlass_engine::HeldChange;
+
+use crate::words;
+
+/// What is changed: `pool infra is paused`.
+pub(crate) fn what(change: &HeldChange) -> String {
+    format!("{}{}", split(&change.text).0, words::was(&change.prior))
+}
+
+/// The same with the way to revert it; the command has a line of its own, so that it can be copied.
+pub(crate) fn with_way_back(change: &HeldChange) -> Vec<String> {
+    let mut lines = vec![what(change)];
+    if let Some((how, command)) = split(&change.text).1 {
+        lines.extend([format!("  {how}:"), format!("  {command}")]);
+    }
+    lines
+}
+
+/// The texts of workflows say `X is so. To revert it by hand, …: COMMAND`; those of earlier builds `X is so; by hand: COMMAND`.
+fn split(text: &str) -> (&str, Option<(&str, &str)>) {
+    let parted = text.split_once(". To ").map(|(what, _)| what).or_else(|| text.split_once("; by hand: ").map(|(what, _)| what));
+    let way = parted.map(|what| (what, text[what.len()..].trim_start_matches(['.', ';', ' '])));
+    // Some changes are not reverted by one command.
+    let way = way.and_then(|(what, way)| Some((what, way.split_once(": ").filter(|(how, _)| how.contains("by hand"))?)));
+    way.map_or((text, None), |(what, way)| (what, Some(way)))
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_engine::{Json, Timestamp};
+
+    use super::*;
+
+    #[test]
+    fn a_command_stands_alone() {
+        let check = |text: &str, prior: &serde_json::Value, expect: &[&str]| {
+            let since = Timestamp::from_micros(0);
+            let change = HeldChange { text: text.to_owned(), prior: Json::of(prior).unwrap(), since };
+            assert_eq!(with_way_back(&change), expect);
+        };
+        let patch = "oc patch mcp/infra -p '{\"spec\":{\"paused\":false}}'";
+        check(
+            &format!("pool infra is paused. To unpause it by hand, which reboots its nodes: {patch}"),
+            &false.into(),
+            &["pool infra is paused", "  To unpause it by hand, which reboots its nodes:", &format!("  {patch}")],
+        );
+        check(
+            &format!("pool infra is paused; by hand: {patch}"),
+            &"no".into(),
+            &["pool infra is paused (was \"no\")", "  by hand:", &format!("  {patch}")],
+        );
+        let unfinished = "the migration is not finished. To continue: windlass resume. Removing it would reboot every node";
+        check(unfinished, &serde_json::Value::Null, &[unfinished]);
+        check("something is changed", &serde_json::Value::Null, &["something is changed"]);
+    }
+}

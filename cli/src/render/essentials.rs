@@ -1,0 +1,120 @@
+//! What a person needs to know before they say yes: which cluster, where it goes, what it takes, and when.
+
+use std::time::Duration;
+
+use windlass_activities::windows::{Blackout, Calendar, Slot};
+use windlass_workflows::Plan;
+use windlass_workflows::outline::Outline;
+
+use crate::words::{self, Lines as _};
+
+/// `eus-update of cluster harbour-k8l84 from 4.16.21 to 4.18.5`
+pub(crate) fn title(plan: &Plan, outline: &Outline) -> String {
+    let cluster = outline.cluster_name.as_ref().unwrap_or(&plan.cluster);
+    match (&outline.from, outline.updates.last()) {
+        (Some(from), Some(to)) => format!("{} of cluster {cluster} from {from} to {to}", plan.workflow),
+        (Some(from), None) => format!("{} of cluster {cluster} at {from}", plan.workflow),
+        (None, _) => format!("{} on cluster {cluster}", plan.workflow),
+    }
+}
+
+/// `2 updates, 9 nodes reboot, 3 approvals, about 3 h (P90 32 h)`
+pub(crate) fn summary(outline: &Outline) -> String {
+    let updates = (!outline.updates.is_empty()).then(|| words::count(outline.updates.len(), "update"));
+    let nodes = match outline.nodes_rebooted {
+        0 => "no node reboots".to_owned(),
+        1 => "1 node reboots".to_owned(),
+        nodes => format!("{nodes} nodes reboot"),
+    };
+    let approvals = if outline.approvals == 0 { "no approvals".to_owned() } else { words::count(outline.approvals, "approval") };
+    let time = format!("about {} (P90 {})", rounded(outline.p50_seconds), rounded(outline.p90_seconds));
+    updates.into_iter().chain([nodes, approvals, time]).collect::<Vec<_>>().join(", ")
+}
+
+/// The calendar as it was understood: its windows, and the days without any.
+pub(crate) fn calendar(calendar: &Calendar) -> Vec<(&'static str, String)> {
+    let weekly = calendar.slots.iter().map(slot);
+    let once = calendar.once.iter().map(|once| {
+        let [from, until] = [&once.from, &once.until].map(|at| at.0.format("%a %Y-%m-%d %H:%M"));
+        format!("{from} to {until}")
+    });
+    let windows = weekly.chain(once).map(|window| ("window", format!("{window} {}", calendar.zone)));
+    windows.chain(calendar.blackouts.iter().map(|closed| ("no work", blackout(closed)))).collect()
+}
+
+fn slot(slot: &Slot) -> String {
+    match slot {
+        Slot::Weekly { days, from, until } => {
+            let days: Vec<String> = days.iter().map(|day| day.0.to_string()).collect();
+            format!("{} {from} to {until}", days.join(", "))
+        }
+        Slot::Cron { cron, length } => format!("cron {} for {}", cron.as_str(), words::duration(*length)),
+    }
+}
+
+fn blackout(closed: &Blackout) -> String {
+    let [first, last] = [closed.first, closed.last].map(|day| day.format("%a %Y-%m-%d").to_string());
+    let days = if first == last { first } else { format!("{first} to {last}") };
+    if closed.reason.is_empty() { days } else { format!("{days} ({})", closed.reason) }
+}
+
+/// What stands right above the question, when the plan has scrolled away.
+pub(crate) fn text(plan: &Plan, outline: &Outline) -> String {
+    let mut text = String::new();
+    text.line(format!("\n{}", title(plan, outline)));
+    text.line(summary(outline));
+    for (label, entry) in plan.calendar.iter().flat_map(calendar) {
+        text.line(format!("{label}: {entry}"));
+    }
+    text
+}
+
+/// An estimate in one unit, since it is no more exact than that: `81 min`, `3 h`, `32 h`, `5 d`.
+pub(crate) fn rounded(seconds: u64) -> String {
+    match seconds {
+        0..5_400 => format!("{} min", seconds.div_ceil(60).max(1)),
+        5_400..172_800 => format!("{} h", (seconds + 1_800) / 3_600),
+        172_800.. => words::duration(Duration::from_secs((seconds + 43_200) / 86_400 * 86_400)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_estimate_has_one_unit() {
+        let check = |seconds: u64, expect: &str| assert_eq!(rounded(seconds), expect, "{seconds}");
+        check(0, "1 min");
+        check(81 * 60, "81 min");
+        check(197 * 60, "3 h");
+        check(32 * 3600 + 60, "32 h");
+        check(5 * 86_400 + 3600, "5 d");
+    }
+
+    #[test]
+    fn a_summary_counts_what_there_is() {
+        let updates = vec!["4.17.11".to_owned(), "4.18.5".to_owned()];
+        let long =
+            Outline { updates, nodes_rebooted: 9, approvals: 3, p50_seconds: 11_820, p90_seconds: 115_200, ..Outline::default() };
+        assert_eq!(summary(&long), "2 updates, 9 nodes reboot, 3 approvals, about 3 h (P90 32 h)");
+        let short = Outline { nodes_rebooted: 1, approvals: 1, p50_seconds: 60, p90_seconds: 300, ..Outline::default() };
+        assert_eq!(summary(&short), "1 node reboots, 1 approval, about 1 min (P90 5 min)");
+        assert_eq!(summary(&Outline::default()), "no node reboots, no approvals, about 1 min (P90 1 min)");
+    }
+
+    #[test]
+    fn a_calendar_is_shown_as_it_was_understood() {
+        let texts = |texts: &[&str]| texts.iter().map(|&text| text.to_owned()).collect::<Vec<_>>();
+        let windows = texts(&["Sat,Sun 22:00-06:00 Europe/Berlin", "2026-12-22 18:00..2026-12-24 18:00"]);
+        let blackouts = texts(&["2026-12-24..2027-01-02 year end", "2026-12-13"]);
+        let understood = Calendar::from_flags(&windows, &blackouts, "UTC").expect("it can be read").expect("there are windows");
+        let expect = [
+            ("window", "Sat, Sun 22:00 to 06:00 Europe/Berlin"),
+            ("window", "Tue 2026-12-22 18:00 to Thu 2026-12-24 18:00 Europe/Berlin"),
+            ("no work", "Thu 2026-12-24 to Sat 2027-01-02 (year end)"),
+            ("no work", "Sun 2026-12-13"),
+        ];
+        assert_eq!(calendar(&understood), expect.map(|(label, text)| (label, text.to_owned())));
+    }
+}

@@ -1,0 +1,68 @@
+//! What a run came to, as a sentence: the reports of workflows are made for programs.
+
+use serde_json::Value;
+use windlass_engine::Json;
+
+/// `4.16.11 to 4.18.5`, from a report or from what a workflow of an earlier build returned; `None` if there is nothing to say.
+pub(crate) fn result(output: &Json) -> Option<String> {
+    let report = output.to_value();
+    if let Value::String(text) = &report {
+        return Some(text.clone());
+    }
+    let from = name(report.get("from")?)?;
+    let to = match report.get("through") {
+        Some(through) => name(through.as_array()?.last()?)?,
+        None => name(report.get("to")?)?,
+    };
+    Some(format!("{from} to {to}"))
+}
+
+/// What ended a run, and the command that continues with what is left, which workflows put on a line of its own.
+pub(crate) fn way_on(error: &str) -> (String, Option<&str>) {
+    let (again, rest): (Vec<&str>, Vec<&str>) = error.lines().partition(|line| line.starts_with("To continue "));
+    (rest.join("\n"), again.first().and_then(|line| line.split_once(": ")).map(|(_, command)| command))
+}
+
+/// A release by its version, members by their addresses, anything else as it is called.
+fn name(value: &Value) -> Option<String> {
+    match value {
+        Value::String(name) => Some(name.clone()),
+        Value::Array(names) => Some(names.iter().filter_map(name).collect::<Vec<_>>().join(", ")),
+        Value::Object(release) => name(release.get("version")?),
+        Value::Null | Value::Bool(_) | Value::Number(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_way_on_is_a_command_of_its_own() {
+        let error = "ana rejected gate go\nTo continue with the pools that are still paused: windlass start eus-update --to 4.18";
+        assert_eq!(way_on(error), ("ana rejected gate go".to_owned(), Some("windlass start eus-update --to 4.18")));
+        assert_eq!(way_on("the graph moved"), ("the graph moved".to_owned(), None));
+    }
+
+    #[test]
+    fn a_report_reads_as_a_sentence() {
+        let check = |report: Value, expect: Option<&str>| {
+            assert_eq!(result(&Json::of(&report).expect("it is JSON")).as_deref(), expect, "{report}");
+        };
+        let release = |version: &str| json!({"version": version, "image": "quay.io/release@sha256:0123"});
+        check(
+            json!({"from": release("4.16.11"), "through": [release("4.17.11"), release("4.18.5")], "pools": ["worker"], "evidence": []}),
+            Some("4.16.11 to 4.18.5"),
+        );
+        check(json!({"from": "OpenShiftSDN", "to": "OVNKubernetes", "evidence": []}), Some("OpenShiftSDN to OVNKubernetes"));
+        check(
+            json!({"from": ["10.0.0.1", "10.0.0.2"], "to": ["10.0.0.1"], "evidence": []}),
+            Some("10.0.0.1, 10.0.0.2 to 10.0.0.1"),
+        );
+        check(json!("4.18.5"), Some("4.18.5"));
+        check(json!({"waves": []}), None);
+        check(json!(null), None);
+    }
+}

@@ -1,0 +1,332 @@
+//! Understanding a command line, and what is said to one that can't be: the slip, and a command that shows more.
+//!
+//! A suggestion never changes a cluster: for a slip in the name of a command that does, its help is named.
+
+use std::ffi::OsString;
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{Arg, ArgMatches, Command};
+
+use crate::failure::Failure;
+use crate::help;
+
+/// The commands that may be proposed as they are: they change no cluster and no run.
+const READING: [&str; 17] = [
+    "check",
+    "completion",
+    "config",
+    "explain",
+    "help",
+    "history",
+    "leftovers",
+    "list",
+    "plan",
+    "preflight",
+    "rbac",
+    "rehearse",
+    "replay",
+    "snapshot",
+    "status",
+    "verify",
+    "version",
+];
+
+/// What people type who come from other tools, and what shows them the way here.
+const MEANT: [(&[&str], &str); 9] = [
+    (&["upgrade", "update", "eus-update"], "plan eus-update --help"),
+    (&["apply", "run", "begin", "launch"], "start --help"),
+    (&["continue", "go", "unpark"], "resume --help"),
+    (&["stop", "abort", "kill", "delete"], "cancel --help"),
+    (&["log", "logs", "events"], "history"),
+    (&["show", "describe", "get", "info", "watch"], "status"),
+    (&["why", "diagnose", "debug"], "explain"),
+    (&["diff", "dry-run"], "plan --help"),
+    (&["doctor", "precheck", "validate"], "preflight --help"),
+];
+
+/// Options of the same kind.
+const MEANT_OPTIONS: [(&str, &str); 4] =
+    [("--version", "--to"), ("--target", "--to"), ("--release", "--to"), ("--watch", "--follow")];
+
+/// Reads a command line. Options that stand before the workflow they belong to are put behind it.
+pub(crate) fn parse(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
+    let error = match help::command().try_get_matches_from(words) {
+        Err(error) if error.kind() == ErrorKind::UnknownArgument => error,
+        outcome => return outcome,
+    };
+    let texts: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
+    let moved = reordered(&texts).map(|order| order.into_iter().map(|place| words[place].clone()));
+    moved.and_then(|words| help::command().try_get_matches_from(words).ok()).ok_or(error)
+}
+
+/// The places of the words, with each workflow before the options that only it knows.
+fn reordered(words: &[String]) -> Option<Vec<usize>> {
+    let mut root = help::command();
+    root.build();
+    let mut here = &root;
+    let mut order: Vec<usize> = (0..words.len()).collect();
+    let (mut place, mut moved) = (1, false);
+    while place < order.len() {
+        let word = &words[order[place]];
+        match (option(here, word), here.find_subcommand(word)) {
+            (_, Some(next)) if !word.starts_with('-') => here = next,
+            (Some(known), _) => place += usize::from(takes_next(known, word)),
+            (None, _) if word.starts_with('-') && here.has_subcommands() => {
+                let named = |later: &usize| here.find_subcommand(&words[order[*later]]);
+                let later = (place + 1..order.len()).find(|later| named(later).is_some())?;
+                here = named(&later)?;
+                let workflow = order.remove(later);
+                order.insert(place, workflow);
+                moved = true;
+            }
+            (None, _) => {}
+        }
+        place += 1;
+    }
+    moved.then_some(order)
+}
+
+/// The option that a word names, if the command has it.
+fn option<'a>(command: &'a Command, word: &str) -> Option<&'a Arg> {
+    let is_named = |arg: &&Arg| match word.strip_prefix("--") {
+        Some(long) => {
+            let long = long.split('=').next().unwrap_or_default();
+            arg.get_long() == Some(long) || arg.get_all_aliases().is_some_and(|aliases| aliases.contains(&long))
+        }
+        None => word.starts_with('-') && arg.get_short().is_some() && arg.get_short() == word.chars().nth(1),
+    };
+    command.get_arguments().find(is_named)
+}
+
+/// Whether the next word is the option's value.
+fn takes_next(option: &Arg, word: &str) -> bool {
+    let apart = if word.starts_with("--") { !word.contains('=') } else { word.chars().count() == 2 };
+    apart && option.get_action().takes_values() && option.get_num_args().is_none_or(|count| count.min_values() > 0)
+}
+
+/// What to say to a command line that can't be understood.
+pub(crate) fn failure(error: &clap::Error, words: &[String]) -> Failure {
+    let mut root = help::command();
+    root.build();
+    let typed = Typed { path: path(&root, words), words };
+    let context = |kind| match error.get(kind) {
+        Some(ContextValue::String(text)) => Some(text.clone()),
+        Some(ContextValue::Strings(texts)) => texts.first().cloned(),
+        Some(_) | None => None,
+    };
+    if error.kind() == ErrorKind::InvalidSubcommand {
+        return typed.no_command(&context(ContextKind::InvalidSubcommand).unwrap_or_default());
+    }
+    if error.kind() == ErrorKind::UnknownArgument {
+        return typed.no_option(&context(ContextKind::InvalidArg).unwrap_or_default(), context(ContextKind::SuggestedArg));
+    }
+    Failure::usage(first_paragraph(error), typed.page())
+}
+
+/// clap's message without its tips, on one line.
+fn first_paragraph(error: &clap::Error) -> String {
+    let text = error.to_string();
+    let lines = text.lines().take_while(|line| !line.is_empty()).map(str::trim);
+    lines.collect::<Vec<_>>().join(" ").trim_start_matches("error: ").to_owned()
+}
+
+/// The commands that a command line names, from the program down.
+fn path<'a>(root: &'a Command, words: &[String]) -> Vec<&'a Command> {
+    let (mut path, mut here) = (vec![root], root);
+    let mut words = words.iter().skip(1);
+    while let Some(word) = words.next() {
+        if let Some(known) = option(here, word) {
+            if takes_next(known, word) {
+                words.next();
+            }
+        } else if let Some(next) = here.find_subcommand(word) {
+            path.push(next);
+            here = next;
+        } else if !word.starts_with('-') {
+            break;
+        }
+    }
+    path
+}
+
+/// A command line as far as it was understood.
+struct Typed<'a> {
+    path: Vec<&'a Command>,
+    words: &'a [String],
+}
+
+impl<'a> Typed<'a> {
+    fn here(&self) -> &'a Command {
+        self.path[self.path.len() - 1]
+    }
+
+    fn name(&self) -> String {
+        self.path.iter().map(|command| command.get_name()).collect::<Vec<_>>().join(" ")
+    }
+
+    /// The page that lists what can be typed here.
+    fn page(&self) -> String {
+        format!("{} --help", self.name())
+    }
+
+    /// Whether what is typed here only reads.
+    fn reads(&self, name: &str) -> bool {
+        let top = self.path.get(1).map_or(name, |command| command.get_name());
+        READING.contains(&top)
+    }
+
+    fn no_command(&self, name: &str) -> Failure {
+        let is_workflow = help::takes_workflow(self.here());
+        let there: Vec<&str> = self.here().get_subcommands().filter(|one| !one.is_hide_set()).map(Command::get_name).collect();
+        let close = closest(name, &there);
+        let mut message = if is_workflow {
+            format!("there is no workflow {name}; there are {}", there.join(", "))
+        } else {
+            format!("there is no command {name}")
+        };
+        if let Some((_, meant)) = MEANT.iter().find(|(names, _)| !is_workflow && names.contains(&name)) {
+            return Failure::usage(message, format!("windlass {meant}"));
+        }
+        let Some(close) = close else { return Failure::usage(message, self.page()) };
+        if !is_workflow {
+            message = format!("{message}; did you mean {close}?");
+        }
+        let corrected = self.words.iter().map(|word| if word == name { close } else { word.as_str() });
+        let next = self.reads(close).then(|| typeable(corrected)).flatten();
+        // `windlass help strat` is about a command, too.
+        let name = self.name();
+        let above = name.strip_suffix(" help").unwrap_or(&name);
+        Failure::usage(message, next.unwrap_or_else(|| format!("{above} {close} --help")))
+    }
+
+    fn no_option(&self, word: &str, similar: Option<String>) -> Failure {
+        let (here, name) = (self.here(), self.name());
+        if !word.starts_with('-') {
+            return Failure::usage(format!("`{name}` takes no argument {word}"), self.page());
+        }
+        if word == "--dry-run" {
+            let top = self.path.get(1).map_or("", |command| command.get_name());
+            let plan =
+                self.words.iter().filter(|typed| *typed != word).map(|typed| if typed == top { "plan" } else { typed.as_str() });
+            let next = typeable(plan).unwrap_or_else(|| "windlass plan --help".to_owned());
+            return Failure::usage("`windlass plan` is the dry run: it shows each step and changes nothing", next);
+        }
+        let workflows = here.get_subcommands().filter(|workflow| option(workflow, word).is_some());
+        let knowing: Vec<&str> = workflows.map(Command::get_name).collect();
+        if let Some(first) = knowing.iter().find(|name| **name == "eus-update").or(knowing.first()) {
+            let message = format!("{word} is an option of {}; name one of them first", knowing.join(", "));
+            return Failure::usage(message, format!("{name} {first} --help"));
+        }
+        let same_kind = MEANT_OPTIONS.iter().find(|(typed, _)| *typed == word).map(|(_, meant)| (*meant).to_owned());
+        let long: Vec<String> = here.get_arguments().filter_map(Arg::get_long).map(|long| format!("--{long}")).collect();
+        let long: Vec<&str> = long.iter().map(String::as_str).collect();
+        let meant = same_kind.filter(|meant| option(here, meant).is_some()).or(similar);
+        let meant = meant.or_else(|| closest(word, &long).map(str::to_owned));
+        let question = meant.map(|meant| format!("; did you mean {meant}?")).unwrap_or_default();
+        Failure::usage(format!("`{name}` has no option {word}{question}"), self.page())
+    }
+}
+
+/// The name that was probably meant: the fewest slips, and among equals one that only reads.
+fn closest<'a>(word: &str, names: &[&'a str]) -> Option<&'a str> {
+    let word = word.to_lowercase();
+    let slips = |name: &str| {
+        let begun = word.len() >= 3 && name.starts_with(&word);
+        if begun { 0 } else { strsim::damerau_levenshtein(&word, name) }
+    };
+    let ranked = names.iter().map(|name| (slips(name), !READING.contains(name), *name));
+    ranked.min().filter(|(slips, ..)| slips * 3 <= word.len()).map(|(.., name)| name)
+}
+
+/// The words as a shell takes them, if they are a command line that works.
+fn typeable<'a>(words: impl Iterator<Item = &'a str>) -> Option<String> {
+    let words: Vec<&str> = std::iter::once("windlass").chain(words.skip(1)).collect();
+    help::command().try_get_matches_from(&words).ok()?;
+    shlex::try_join(words).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn words(line: &str) -> Vec<String> {
+        shlex::split(line).unwrap()
+    }
+
+    fn refused(line: &str) -> Failure {
+        let typed = words(line);
+        let error = parse(&typed.iter().map(OsString::from).collect::<Vec<_>>()).expect_err(line);
+        failure(&error, &typed)
+    }
+
+    #[test]
+    fn a_slip_is_named_with_a_command_that_shows_more() {
+        let check = |line: &str, message: &str, next: &str| {
+            let failure = refused(line);
+            assert_eq!((failure.message.as_str(), failure.next.as_str()), (message, next), "{line}");
+        };
+        check("windlass statsu", "there is no command statsu; did you mean status?", "windlass status");
+        check("windlass strat eus-update --to 4.18", "there is no command strat; did you mean start?", "windlass start --help");
+        check("windlass upgrade --to 4.18", "there is no command upgrade", "windlass plan eus-update --help");
+        check("windlass nonsense", "there is no command nonsense", "windlass --help");
+        check(
+            "windlass pln eus-update --to 4.18",
+            "there is no command pln; did you mean plan?",
+            "windlass plan eus-update --to 4.18",
+        );
+        check(
+            "windlass plan eus-update --version 4.18",
+            "`windlass plan eus-update` has no option --version; did you mean --to?",
+            "windlass plan eus-update --help",
+        );
+        check(
+            "windlass --context prod start eus-update --to 4.18 --yse",
+            "`windlass start eus-update` has no option --yse; did you mean --yes?",
+            "windlass start eus-update --help",
+        );
+        check(
+            "windlass plan --to 4.18",
+            "--to is an option of eus-update, cluster-update; name one of them first",
+            "windlass plan eus-update --help",
+        );
+        check(
+            "windlass start eus-update --to 4.18 --dry-run",
+            "`windlass plan` is the dry run: it shows each step and changes nothing",
+            "windlass plan eus-update --to 4.18",
+        );
+        check("windlass list everything", "`windlass list` takes no argument everything", "windlass list --help");
+    }
+
+    /// Catches: a suggestion that changes a cluster or a run when it is pasted.
+    #[test]
+    fn no_suggestion_changes_anything() {
+        let root = help::command();
+        for name in root.get_subcommands().map(Command::get_name) {
+            let slips = (0..name.len()).map(|at| format!("{}{}", &name[..at], &name[at + 1..]));
+            for slip in slips.filter(|slip| !slip.is_empty() && root.find_subcommand(slip).is_none()) {
+                let next = refused(&format!("windlass {slip}")).next;
+                let command = next.split(' ').nth(1).unwrap();
+                assert!(next.ends_with(" --help") || READING.contains(&command), "{slip}: {next}");
+            }
+        }
+        for typed in MEANT.iter().flat_map(|(names, _)| names.iter()).filter(|name| root.find_subcommand(name).is_none()) {
+            let next = refused(&format!("windlass {typed}")).next;
+            assert!(typeable(next.split(' ').filter(|word| *word != "--help")).is_some() || next.ends_with("--help"), "{next}");
+        }
+    }
+
+    #[test]
+    fn options_may_stand_before_their_workflow() {
+        let check = |line: &str| {
+            let typed: Vec<OsString> = words(line).iter().map(OsString::from).collect();
+            let matches = parse(&typed).expect(line);
+            let (_, plan) = matches.subcommand().unwrap();
+            let (workflow, options) = plan.subcommand().unwrap();
+            assert_eq!((workflow, options.get_one::<String>("to").unwrap().as_str()), ("eus-update", "4.18"), "{line}");
+        };
+        check("windlass plan --to 4.18 eus-update");
+        check("windlass plan --out plan.json --to=4.18 eus-update --pause-days 30");
+        check("windlass --to 4.18 plan eus-update");
+        check("windlass start --yes --to 4.18 eus-update");
+    }
+}

@@ -1,0 +1,66 @@
+//! The time zone of this machine, under the name that people know it by.
+
+use std::sync::LazyLock;
+
+use chrono::{DateTime, Local, Offset as _, TimeZone as _};
+use chrono_tz::{OffsetName as _, Tz};
+
+/// The zone as `TZ` or the machine names it; `None` if neither names one of the IANA database.
+static ZONE: LazyLock<Option<Tz>> = LazyLock::new(|| match std::env::var("TZ") {
+    Ok(name) => named(&name),
+    Err(_) => iana_time_zone::get_timezone().ok()?.parse().ok(),
+});
+
+/// `Europe/Berlin`, `:Europe/Berlin`, or the path of its file.
+fn named(name: &str) -> Option<Tz> {
+    let name = name.trim_start_matches(':');
+    name.rsplit_once("zoneinfo/").map_or(name, |(_, name)| name).parse().ok()
+}
+
+/// Its name in the IANA database; `UTC` if it has none.
+pub(crate) fn name() -> &'static str {
+    ZONE.map_or("UTC", Tz::name)
+}
+
+/// What the zone is called at a time: `CET`, `EDT`; `UTC+05:45` where it has no letters of its own.
+pub(crate) fn abbreviation(at: &DateTime<Local>) -> String {
+    abbreviation_in(*ZONE, at)
+}
+
+fn abbreviation_in(zone: Option<Tz>, at: &DateTime<Local>) -> String {
+    let offset = at.offset().fix();
+    // The clock on the wall is right; a name that does not fit it is not.
+    let known = zone.map(|zone| zone.offset_from_utc_datetime(&at.naive_utc())).filter(|known| known.fix() == offset);
+    let name = known.as_ref().and_then(|known| known.abbreviation()).filter(|name| name.starts_with(char::is_alphabetic));
+    match (name, offset.local_minus_utc()) {
+        (Some(name), _) => name.to_owned(),
+        (None, 0) => "UTC".to_owned(),
+        (None, _) => format!("UTC{offset}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_zone_is_named_in_each_way_that_tz_takes() {
+        let check = |name: &str, expect: Option<Tz>| assert_eq!(named(name), expect, "{name}");
+        check("Europe/Berlin", Some(Tz::Europe__Berlin));
+        check(":Europe/Berlin", Some(Tz::Europe__Berlin));
+        check("/usr/share/zoneinfo/Europe/Berlin", Some(Tz::Europe__Berlin));
+        check("UTC", Some(Tz::UTC));
+        check("CET-1CEST,M3.5.0,M10.5.0/3", None);
+        check("", None);
+    }
+
+    #[test]
+    fn a_name_that_does_not_fit_the_clock_is_not_used() {
+        let at = Local.timestamp_opt(1_800_000_000, 0).unwrap();
+        let right = abbreviation_in(None, &at);
+        assert!(right.starts_with("UTC"), "{right}");
+        // No zone is as far from any clock as these two from one another.
+        let far = [Tz::Pacific__Kiritimati, Tz::Pacific__Pago_Pago].map(|zone| abbreviation_in(Some(zone), &at));
+        assert!(far.contains(&right), "{far:?}");
+    }
+}

@@ -1,0 +1,63 @@
+//! What controllers ask of every node again and again: read once for each change of a node, not for each question.
+
+use serde_json::Value;
+
+use crate::world::json::{annotation, cordoned, label, name, node_ready, text};
+use crate::world::nodes::mco;
+
+/// A node, as far as it is counted, compared and sorted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a question about the node by itself")]
+pub(super) struct NodeFacts {
+    pub(super) name: String,
+    /// By zone, then oldest first: the order in which a pool updates its nodes.
+    pub(super) turn: (String, String),
+    /// The minor version of its kubelet.
+    pub(super) kubelet: Option<u64>,
+    pub(super) is_master: bool,
+    pub(super) is_arbiter: bool,
+    pub(super) ready: bool,
+    pub(super) cordoned: bool,
+    /// Whether its machine-config daemon has nothing to do.
+    pub(super) done: bool,
+    /// What its machine-config daemon reports, if it is degraded.
+    pub(super) failure: Option<String>,
+    pub(super) current_config: String,
+    pub(super) desired_config: String,
+    pub(super) desired_image: String,
+}
+
+impl NodeFacts {
+    pub(super) fn read(node: &Value) -> Self {
+        let said = |key: &str| annotation(node, &mco(key));
+        let is = |role: &str| label(node, &format!("node-role.kubernetes.io/{role}")).is_some();
+        let same = |one: &str, other: &str| said(one) == said(other);
+        Self {
+            name: name(node).to_owned(),
+            turn: (
+                label(node, "topology.kubernetes.io/zone").unwrap_or_default().to_owned(),
+                text(node, "/metadata/creationTimestamp").to_owned(),
+            ),
+            kubelet: kubelet_minor(node),
+            is_master: is("master"),
+            is_arbiter: is("arbiter"),
+            ready: node_ready(node),
+            cordoned: cordoned(node),
+            done: said("state") == "Done" && same("currentConfig", "desiredConfig") && same("currentImage", "desiredImage"),
+            failure: (said("state") == "Degraded").then(|| said("reason").to_owned()),
+            current_config: said("currentConfig").to_owned(),
+            desired_config: said("desiredConfig").to_owned(),
+            desired_image: said("desiredImage").to_owned(),
+        }
+    }
+
+    /// Whether it takes pods, and nothing is done to it.
+    pub(super) fn is_available(&self) -> bool {
+        self.ready && !self.cordoned && self.done
+    }
+}
+
+/// The minor version of a node's kubelet, from `v1.29.10+67d3387`.
+fn kubelet_minor(node: &Value) -> Option<u64> {
+    text(node, "/status/nodeInfo/kubeletVersion").split('.').nth(1)?.parse().ok()
+}

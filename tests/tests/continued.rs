@@ -1,0 +1,98 @@
+//! An update that ended with pools still paused is continued by the next run, with nothing done twice.
+
+use serde_json::{Value, json};
+use windlass_engine::control::What;
+use windlass_sim::check::Baseline;
+use windlass_sim::store::resources::{CLUSTERVERSIONS, MACHINECONFIGPOOLS};
+use windlass_sim::{ClusterShape, Scenario};
+use windlass_tests::{Ending, Stage, on_paused_time};
+
+fn gates(names: &[&str]) -> Vec<String> {
+    names.iter().map(|name| (*name).to_owned()).collect()
+}
+
+/// Drives a run to a gate, and rejects it there; gives the error that the run ended with.
+async fn rejected_at(stage: &Stage, input: &Value, approvals: &[&str], gate: &str) -> String {
+    stage.start(input, &gates(approvals), None, None).await.expect("the stage works");
+    assert_eq!(stage.ending(), Ending::AtGates(gates(&[gate])));
+    stage.tell(What::Reject { gate: gate.to_owned() }).expect("the journal works").expect("the gate is open");
+    stage.resume(None).await.expect("the stage works");
+    let Ending::Failed(error) = stage.ending() else { panic!("{:?}", stage.ending()) };
+    error
+}
+
+/// Drives the run that continues to its end.
+async fn continued(stage: Stage, input: &Value, approvals: &[&str]) -> Stage {
+    let stage = stage.next_run(if input.get("target").is_some() { "eus-update" } else { "cluster-update" });
+    assert_eq!(stage.blockers(input).await.expect("there is a plan"), Vec::<String>::new());
+    stage.start(input, &gates(approvals), None, None).await.expect("the stage works");
+    assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
+    assert!(stage.state().is_some_and(|state| state.held.is_empty()), "nothing is left to revert");
+    stage
+}
+
+fn broken(before: &Baseline, stage: &Stage, releases: &[&str]) -> Vec<String> {
+    before.check_update(&stage.sim, releases).iter().map(ToString::to_string).collect()
+}
+
+#[test]
+fn pools_that_a_rejected_update_left_paused_are_updated_by_the_next_run() {
+    let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});
+    let check = |approved: &'static [&'static str], rejected: &'static str, left: &'static [&'static str]| {
+        on_paused_time(async {
+            let stage = Stage::new("eus-update", ClusterShape::default(), Scenario::default());
+            let before = Baseline::of(&stage.sim);
+            let error = rejected_at(&stage, &input, approved, rejected).await;
+            let again = "\nTo continue with the pools that are still paused: windlass start eus-update --to 4.18";
+            assert!(error.ends_with(again), "{error}");
+            let stage = continued(stage, &input, left).await;
+            assert_eq!(broken(&before, &stage, &["4.17.11", "4.18.5"]), Vec::<String>::new(), "{rejected}");
+        });
+    };
+    check(&["ack-hop-1", "ack-hop-2", "release-pool-infra"], "release-pool-worker", &["release-pool-worker"]);
+    check(&["ack-hop-1", "ack-hop-2"], "release-pool-infra", &["release-pool-infra", "release-pool-worker"]);
+    // The control plane is half-way: its second hop is left, too, and is the first one now.
+    check(&["ack-hop-1"], "ack-hop-2", &["ack-hop-1", "release-pool-infra", "release-pool-worker"]);
+}
+
+/// Within a minor release nothing on the nodes tells that they wait for an update, but the journal does.
+#[test]
+fn a_rejected_patch_update_is_continued_by_naming_its_release_again() {
+    on_paused_time(async {
+        let stage = Stage::new("cluster-update", ClusterShape::default(), Scenario::default());
+        let newest = json!({"wanted": "newest", "pause_days": 14});
+        let error = rejected_at(&stage, &newest, &["release-pool-infra"], "release-pool-worker").await;
+        let version = stage.sim.store().get(&CLUSTERVERSIONS, None, "version").expect("it is there");
+        let release = version["status"]["desired"]["version"].as_str().expect("it has a release").to_owned();
+        assert!(error.ends_with(&format!("windlass start cluster-update --to {release}")), "{error}");
+        let mut input = json!({"wanted": {"version": release}, "pause_days": 14});
+        let stage = stage.next_run("cluster-update");
+        let blockers = stage.blockers(&input).await.expect("there is a plan");
+        assert!(blockers.iter().any(|line| line.starts_with("pools: pool worker is")), "{blockers:?}");
+        input["terms"] = json!({"left_paused": ["worker"]});
+        let stage = continued(stage, &input, &["release-pool-worker"]).await;
+        assert!(stage.sim.reboot_counts().values().all(|count| *count == 1), "{:?}", stage.sim.reboot_counts());
+    });
+}
+
+/// The wave that had failed is watched again, its node goes back, and no worker reboots a second time.
+#[test]
+fn canary_waves_of_a_stopped_update_are_taken_over() {
+    let update = |probes: Value| {
+        let waves = json!([{"name": "canary", "select": {"percent": 20}}]);
+        let canary = json!({"pool": "worker", "soak_minutes": 30, "probes": probes, "waves": waves});
+        json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": {"canary": canary}})
+    };
+    on_paused_time(async {
+        let stage = Stage::new("eus-update", ClusterShape::default(), Scenario::default());
+        let before = Baseline::of(&stage.sim);
+        let failing = update(json!({"http": [{"url": "http://shop.example.com/no-such-path", "expect_status": 200}]}));
+        let approvals = ["ack-hop-1", "ack-hop-2", "release-pool-workerpool-canary"];
+        rejected_at(&stage, &failing, &approvals, "canary-canary").await;
+        let stage = continued(stage, &update(json!({})), &["release-pool-infra", "release-pool-worker"]).await;
+        assert_eq!(broken(&before, &stage, &["4.17.11", "4.18.5"]), Vec::<String>::new());
+        let pools = stage.sim.store().list(&MACHINECONFIGPOOLS);
+        let pools: Vec<&str> = pools.iter().filter_map(|pool| pool["metadata"]["name"].as_str()).collect();
+        assert_eq!(pools, ["infra", "master", "worker"]);
+    });
+}

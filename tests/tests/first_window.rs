@@ -1,0 +1,89 @@
+//! With a calendar nothing on the cluster is paused or changed before the first window opens.
+
+use chrono::{DateTime, TimeZone as _, Utc};
+use serde_json::{Value, json};
+use windlass_engine::{Event, Record};
+use windlass_sim::shape::{Credentials, CredentialsMode, NetworkPlugin};
+use windlass_sim::{ClusterShape, Scenario};
+use windlass_tests::{Ending, Stage, on_paused_time};
+
+/// A Friday at noon.
+fn friday() -> DateTime<Utc> {
+    Utc.with_ymd_and_hms(2026, 3, 6, 12, 0, 0).single().expect("a time")
+}
+
+/// The Sunday after it, when the window opens.
+fn sunday() -> DateTime<Utc> {
+    Utc.with_ymd_and_hms(2026, 3, 8, 20, 0, 0).single().expect("a time")
+}
+
+fn windows() -> Value {
+    json!({"zone": "UTC", "slots": [{"days": ["sun"], "from": "20:00", "until": "08:00"}]})
+}
+
+fn terms() -> Value {
+    let spread = |minutes: u64| json!({"p50_seconds": minutes * 30, "p90_seconds": minutes * 60});
+    json!({"windows": windows(), "estimates": {"hop": spread(180), "node": spread(12), "source": []}, "credentials": {}, "deadlines": true})
+}
+
+/// Starts a run on Friday with all gates approved, and gives the writes that it made before Sunday.
+fn early_writes(workflow: &'static str, input: &Value, approvals: &[&str], shape: ClusterShape) -> Vec<String> {
+    on_paused_time(async {
+        let stage = Stage::beginning_at(friday(), workflow, shape, Scenario::default());
+        let approvals: Vec<String> = approvals.iter().map(|gate| (*gate).to_owned()).collect();
+        stage.start(input, &approvals, None, None).await.expect("the stage works");
+        assert_eq!(stage.ending(), Ending::Completed, "{workflow}: {}", stage.last_failure());
+        let writes = stage.sim.audit().records().into_iter().filter(|write| !write.path.contains("selfsubjectaccessreview"));
+        let early = writes.filter(|write| write.at < sunday());
+        early.map(|write| format!("{workflow}: {} {} at {}", write.verb, write.path, write.at)).collect()
+    })
+}
+
+#[test]
+fn a_run_that_starts_on_friday_changes_nothing_before_sunday() {
+    let none = Vec::<String>::new();
+    let eus = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": terms()});
+    let pools = ["release-pool-infra", "release-pool-worker"];
+    let of_eus = [["ack-hop-1", "ack-hop-2"], pools].concat();
+    assert_eq!(early_writes("eus-update", &eus, &of_eus, ClusterShape::default()), none);
+    let mut canary = eus.clone();
+    canary["terms"]["canary"] = json!({"waves": [{"name": "first", "select": {"percent": 25}}], "soak_minutes": 10});
+    let of_canary = [of_eus.as_slice(), &["release-pool-workerpool-first"]].concat();
+    assert_eq!(early_writes("eus-update", &canary, &of_canary, ClusterShape::default()), none);
+    let cluster = json!({"wanted": "newest", "pause_days": 14, "terms": terms()});
+    assert_eq!(early_writes("cluster-update", &cluster, &pools, ClusterShape::default()), none);
+    let network = json!({"windows": windows()});
+    let sdn = ClusterShape { network: NetworkPlugin::Sdn, ..ClusterShape::default() };
+    assert_eq!(early_writes("sdn-to-ovn", &network, &["prepare-nodes", "switch-network"], sdn), none);
+}
+
+fn opened_at(history: &[Record], wanted: &str) -> Option<DateTime<Utc>> {
+    let opened = |record: &&Record| matches!(&record.event, Event::GateOpened { gate, .. } if gate == wanted);
+    history.iter().find(opened).map(|record| record.at.to_datetime())
+}
+
+/// What a person has to decide comes on Friday; the night is for the work.
+#[test]
+fn people_are_asked_before_the_window_and_the_plan_shows_the_wait() {
+    on_paused_time(async {
+        // Credentials that a person keeps are prepared for each minor release.
+        let credentials = Credentials { mode: CredentialsMode::Manual, root_secret: false, ..Credentials::default() };
+        let shape = ClusterShape { credentials, ..ClusterShape::default() };
+        let stage = Stage::beginning_at(friday(), "eus-update", shape, Scenario::default());
+        let mut input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": terms()});
+        // One hop fits a night, not two.
+        input["terms"]["windows"]["slots"][0]["until"] = json!("24:00");
+        tokio::time::sleep(std::time::Duration::from_secs(120)).await;
+        let plan = stage.plan(&input).await.expect("there is a plan");
+        let waiting = "wait for the window to update the control plane to 4.17.11";
+        let long = plan.steps.iter().find(|step| step.p50_seconds > 3600).map(|step| step.summary.as_str());
+        assert_eq!(long, Some(waiting), "the first step that takes time");
+        let place = |summary: &str| plan.steps.iter().position(|step| step.summary == summary);
+        assert!(place(waiting) < place("pause pool infra") && place("pause pool infra").is_some());
+        let paused = plan.warnings.iter().find(|line| line.starts_with("pools stay paused for up to"));
+        assert!(paused.is_some(), "{:?}", plan.warnings);
+        stage.start(&input, &[], None, None).await.expect("the stage works");
+        assert_eq!(stage.ending(), Ending::AtGates(vec!["credentials-hop-1".to_owned()]));
+        assert!(opened_at(&stage.history(), "credentials-hop-1") < Some(sunday()));
+    });
+}

@@ -1,0 +1,214 @@
+//! What a person reads of a plan first: where the cluster goes, how many nodes reboot, how many approvals it takes, and how long.
+//!
+//! It comes out of the same draft as the plan and is no part of what is approved, so its words may change.
+
+use serde::Serialize;
+use windlass_activities::canary::{AwaitWaveHealthy, ChooseWaves, Wave, Waves};
+use windlass_activities::network::reboot::AwaitReboots;
+use windlass_activities::pool::{AwaitPool, ListPools, PoolState};
+use windlass_activities::release::{Release, ResolvePath, UpdatePath};
+use windlass_activities::target::{ResolveTarget, Target};
+use windlass_activities::update::AwaitControlPlane;
+use windlass_engine::foresee::{Asked, Deed, Foreseen};
+use windlass_engine::{Activity as _, Effect, Timestamp};
+
+use crate::plan::{Plan, PlannedStep};
+use crate::planning::{Findings, is_step, learned, of_adoption, of_central, outage};
+
+/// A plan in short.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+pub struct Outline {
+    /// The cluster's own name, if it has one: `harbour-k8l84`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster_name: Option<String>,
+    /// The release before an update.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
+    /// The releases that the control plane is updated to, in order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub updates: Vec<String>,
+    /// How many nodes reboot, each counted once.
+    pub nodes_rebooted: usize,
+    /// How many approvals it takes.
+    pub approvals: usize,
+    /// How long the work takes in one of two cases, without the time between windows.
+    pub p50_seconds: u64,
+    /// How long it takes at most in nine of ten cases.
+    pub p90_seconds: u64,
+    /// When the run is expected to end.
+    #[serde(skip)]
+    pub ends: Option<Timestamp>,
+    /// The nodes that take an update first, by wave.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub canaries: Vec<Canary>,
+    /// What else was resolved, each with a label.
+    #[serde(skip)]
+    pub facts: Vec<(&'static str, String)>,
+    /// The steps in groups; empty where one list reads better.
+    #[serde(skip)]
+    pub parts: Vec<Part>,
+}
+
+/// Nodes that take an update before the others.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Canary {
+    /// The wave.
+    pub wave: String,
+    /// Its nodes.
+    pub nodes: Vec<String>,
+}
+
+/// Steps that belong together.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Part {
+    /// What they do together.
+    pub title: String,
+    /// The place of the first of them among the plan's steps.
+    pub first_step: usize,
+}
+
+/// Sums up a plan that was made of these findings. Pure.
+pub fn outline(found: &Findings<'_>, plan: &Plan) -> Outline {
+    let path = learned(found, ResolvePath::NAME.as_str(), |path: UpdatePath| vec![path]).pop();
+    let target = learned(found, ResolveTarget::NAME.as_str(), |target: Target| vec![target]).pop();
+    let from = path.as_ref().map(|path| &path.from).or(target.as_ref().map(|target| &target.from));
+    let (p50_seconds, p90_seconds) = work(found);
+    let canaries = learned(found, ChooseWaves::NAME.as_str(), |waves: Waves| {
+        let of = |wave: Wave| Canary { nodes: wave.nodes.iter().map(|node| node.name.to_string()).collect(), wave: wave.name };
+        waves.waves.into_iter().map(of).collect()
+    });
+    Outline {
+        cluster_name: None,
+        from: from.map(Release::title),
+        updates: activities(found, AwaitControlPlane::NAME.as_str()).filter_map(updated_to).collect(),
+        nodes_rebooted: nodes_rebooted(found),
+        approvals: plan.gates().len(),
+        p50_seconds,
+        p90_seconds,
+        ends: found.draft.foresight.deeds.last().map(|deed| deed.ends),
+        canaries,
+        facts: facts(found, path.as_ref(), target.as_ref()),
+        parts: parts(found, &plan.steps),
+    }
+}
+
+fn activities<'a>(found: &'a Findings<'_>, name: &'a str) -> impl Iterator<Item = &'a Asked> {
+    let all = found.draft.foresight.deeds.iter().filter_map(|deed| match &deed.what {
+        Deed::Activity { asked, .. } => Some(asked),
+        Deed::Gate { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => None,
+    });
+    all.filter(move |asked| asked.activity == name)
+}
+
+fn updated_to(asked: &Asked) -> Option<String> {
+    Some(asked.input.to::<AwaitControlPlane>().ok()?.release.title())
+}
+
+/// The steps alone: waiting for a window is no work.
+fn work(found: &Findings<'_>) -> (u64, u64) {
+    let deeds = found.draft.foresight.deeds.iter().zip(&found.draft.spreads);
+    let steps = deeds.filter(|(deed, _)| matches!(&deed.what, Deed::Activity { asked, .. } if is_step(asked)));
+    steps.fold((0, 0), |(p50, p90), (_, spread)| (p50 + spread.p50_seconds, p90 + spread.p90_seconds))
+}
+
+/// Each release of the platform has its own operating system, so an update reboots the nodes of every pool that it waits for, and the
+/// control plane's; a migration of the network reboots all.
+fn nodes_rebooted(found: &Findings<'_>) -> usize {
+    let of_pools = |pools: &[PoolState]| pools.iter().map(|pool| pool.nodes as usize).sum();
+    if activities(found, AwaitReboots::NAME.as_str()).next().is_some() {
+        return found.draft.migration.as_ref().map_or(0, |migration| of_pools(&migration.pools));
+    }
+    let updates = activities(found, AwaitControlPlane::NAME.as_str()).next().is_some();
+    let mut pools = learned(found, ListPools::NAME.as_str(), |pools: Vec<PoolState>| vec![pools]).pop().unwrap_or_default();
+    let waited_for: Vec<_> = activities(found, AwaitPool::NAME.as_str()).filter_map(|asked| asked.input.to().ok()).collect();
+    pools.retain(|pool| updates && pool.required || waited_for.iter().any(|wait: &AwaitPool| wait.pool == pool.name));
+    of_pools(&pools)
+}
+
+fn facts(found: &Findings<'_>, path: Option<&UpdatePath>, target: Option<&Target>) -> Vec<(&'static str, String)> {
+    let mut facts = Vec::new();
+    if let Some(path) = path {
+        let hops = path.hops.iter().map(|hop| match &hop.release {
+            Some(release) => release.title(),
+            None => format!("{} (release chosen right before the update)", hop.minor),
+        });
+        let releases: Vec<String> = std::iter::once(path.from.title()).chain(hops).collect();
+        facts.push(("releases", releases.join(", then ")));
+        facts.push(("update graph", path.source.clone()));
+    }
+    if let Some(target) = target {
+        facts.push(("releases", format!("{}, then {}", target.from.title(), target.release.title())));
+        facts.push(("update graph", target.source.clone()));
+        let accepted = |accepted: bool| if accepted { "accepted" } else { "not accepted" };
+        facts.extend(
+            target.risks.iter().map(|risk| ("risk", format!("{}, {}: {}", risk.name, accepted(risk.accepted), risk.message))),
+        );
+    }
+    facts.extend(found.draft.central.iter().flat_map(of_central).map(|line| ("ovn-central", line)));
+    facts.extend(found.draft.adoption.iter().flat_map(of_adoption).map(|line| ("found", line)));
+    let migrated = found.draft.migration.as_ref().map(|migration| migration.pools.clone());
+    let listed = || learned(found, ListPools::NAME.as_str(), |pools: Vec<PoolState>| vec![pools]).pop();
+    facts.extend(migrated.or_else(listed).iter().flatten().map(|pool| ("pools", of_pool(pool))));
+    facts.extend(outage(found).map(|(p50, p90)| {
+        let (p50, p90) = (p50.div_ceil(60), p90.div_ceil(60));
+        let text = format!(
+            "no pod-to-pod traffic from the switch until all nodes have rebooted: about {p50} min (P90 {p90} min); the API is \
+             unavailable for part of it"
+        );
+        ("outage", text)
+    }));
+    facts.extend(found.inventory.objection.iter().map(|objection| ("not upgradeable", objection.clone())));
+    facts
+}
+
+fn of_pool(pool: &PoolState) -> String {
+    match pool.nodes {
+        0 => format!("{}: no nodes", pool.name),
+        1 => format!("{}: 1 node", pool.name),
+        nodes => format!("{}: {nodes} nodes, {} at a time", pool.name, pool.max_unavailable),
+    }
+}
+
+/// An update goes hop by hop, then pool by pool: each ends with the wait for it.
+fn parts(found: &Findings<'_>, steps: &[PlannedStep]) -> Vec<Part> {
+    let asked = |step: &PlannedStep| {
+        let same = |deed: &&Foreseen| matches!(&deed.what, Deed::Activity { asked, .. } if asked.summary == step.summary);
+        found.draft.foresight.deeds.iter().find(same).and_then(|deed| match &deed.what {
+            Deed::Activity { asked, .. } => Some(asked),
+            Deed::Gate { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => None,
+        })
+    };
+    let steps: Vec<(&PlannedStep, Option<&Asked>)> = steps.iter().map(|step| (step, asked(step))).collect();
+    let Some(first_request) = steps.iter().position(|(step, _)| step.class == Effect::Once) else { return Vec::new() };
+    if !steps.iter().any(|(_, asked)| asked.is_some_and(|asked| updated_to(asked).is_some())) {
+        return Vec::new();
+    }
+    let mut parts = Vec::new();
+    let mut first_step = 0;
+    if let Some(last) = steps[..first_request].iter().rposition(|(step, _)| step.class != Effect::Observe) {
+        parts.push(Part { title: "prepare".to_owned(), first_step });
+        first_step = last + 1;
+    }
+    for (place, (_, asked)) in steps.iter().enumerate().skip(first_step) {
+        let Some(title) = asked.and_then(ended_by) else { continue };
+        parts.push(Part { title, first_step });
+        let belongs = |(step, asked): &&(&PlannedStep, Option<&Asked>)| {
+            step.gate.as_ref().is_some_and(|gate| gate.starts_with("layered-"))
+                || asked.is_some_and(|asked| asked.activity == AwaitWaveHealthy::NAME.as_str())
+        };
+        first_step = place + 1 + steps[place + 1..].iter().take_while(belongs).count();
+    }
+    if first_step < steps.len() {
+        parts.push(Part { title: "finish".to_owned(), first_step });
+    }
+    parts
+}
+
+/// The part that a step is the last of.
+fn ended_by(asked: &Asked) -> Option<String> {
+    match asked.activity.as_str() {
+        name if name == AwaitControlPlane::NAME.as_str() => Some(format!("control plane to {}", updated_to(asked)?)),
+        name if name == AwaitPool::NAME.as_str() => Some(format!("pool {}", asked.input.to::<AwaitPool>().ok()?.pool)),
+        _ => None,
+    }
+}

@@ -1,0 +1,71 @@
+//! What a plan says of waiting: for windows, and of pools that stay paused between two of them.
+
+use std::time::Duration;
+
+use windlass_activities::windows::{FindWindow, Placement};
+use windlass_engine::foresee::{Asked, Deed, Foreseen};
+use windlass_engine::{Effect, Json, Timestamp};
+
+use crate::duration::in_words;
+use crate::plan::PlannedStep;
+use crate::temporary_changes::paused_pool;
+use crate::window::reason_to_wait;
+
+/// The wait for a window as a step of the plan: there whenever the step is bound to windows, so that the same plan comes out when one is
+/// open.
+pub(crate) fn wait_for_window(now: Timestamp, asked: &Asked, output: &Json) -> Option<PlannedStep> {
+    let (find, placement) = (asked.input.to::<FindWindow>().ok()?, output.to::<Placement>().ok()?);
+    let wait = placement.begin_at.since(now).as_secs();
+    Some(PlannedStep {
+        summary: format!("wait for {}", reason_to_wait(&find.step)),
+        class: Effect::Observe,
+        gate: None,
+        requests: Vec::new(),
+        p50_seconds: wait,
+        p90_seconds: wait,
+        expected_at: Some(now),
+    })
+}
+
+/// Longer than this, people wonder why pools are paused.
+const LONG: Duration = Duration::from_secs(24 * 3600);
+
+/// That pools stay paused between windows, and why.
+pub(crate) fn long_pause(deeds: &[Foreseen]) -> Option<String> {
+    let paused = deeds.iter().find(|deed| matches!(&deed.what, Deed::Hold { key, .. } if paused_pool(key).is_some()))?;
+    let released = deeds.iter().rfind(|deed| matches!(&deed.what, Deed::GiveBack { key } if paused_pool(key).is_some()))?;
+    let length = released.begins.since(paused.begins);
+    (length >= LONG).then(|| {
+        format!(
+            "pools stay paused for up to {}, from the first window to the last: their nodes reboot only once, after the control plane is at its \
+             target. Until then they get no new configuration, and machine health checks do not replace machines",
+            in_words(length)
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_pause_over_days_is_worth_a_word() {
+        let at = |hours: i64| Timestamp::from_micros(hours * 3_600_000_000);
+        let deed = |hours: i64, what: Deed| Foreseen { what, begins: at(hours), ends: at(hours) };
+        let hold = |key: &str| Deed::Hold { key: key.to_owned(), text: String::new() };
+        let check = |until: i64, expect: Option<&str>| {
+            let deeds = [
+                deed(0, hold("machine-health-check/workers/paused")),
+                deed(50, hold("pool/infra/paused")),
+                deed(50, hold("pool/worker/paused")),
+                deed(51, Deed::GiveBack { key: "pool/infra/paused".to_owned() }),
+                deed(until, Deed::GiveBack { key: "pool/worker/paused".to_owned() }),
+                deed(900, Deed::GiveBack { key: "machine-health-check/workers/paused".to_owned() }),
+            ];
+            let said = long_pause(&deeds);
+            assert_eq!(said.as_deref().map(|text| text.split(',').next().unwrap_or_default()), expect);
+        };
+        check(60, None);
+        check(50 + 14 * 24 + 3, Some("pools stay paused for up to 14 d 3 h"));
+    }
+}

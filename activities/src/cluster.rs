@@ -20,6 +20,7 @@ use crate::ids::{ClusterId, PoolName};
 use crate::limiter::{CallBudget, Limiter};
 use crate::link::{Link, Source};
 use crate::openstack::{CloudAccess, Clouds};
+use crate::plain_http::PlainHttp;
 use crate::views::{ClusterVersion, Namespace, Pod, View};
 
 /// Who writes, as it stands in the managed fields of what we change.
@@ -36,6 +37,7 @@ pub struct Cluster {
     cache: OnceLock<Cache>,
     files: OnceLock<PathBuf>,
     left_paused: OnceLock<Vec<PoolName>>,
+    plain_http: PlainHttp,
     pub(crate) clouds: Clouds,
 }
 
@@ -113,6 +115,7 @@ impl Cluster {
             cache: OnceLock::new(),
             files: OnceLock::new(),
             left_paused: OnceLock::new(),
+            plain_http: PlainHttp::default(),
             clouds: Clouds::default(),
         }
     }
@@ -127,7 +130,18 @@ impl Cluster {
         let Identity { id, is_openshift } = id.ok_or_else(|| ConnectError::Nameless { server: link.address.clone() })?;
         let clouds = Clouds::new(cloud);
         let (cache, files, left_paused) = (OnceLock::new(), OnceLock::new(), OnceLock::new());
-        Ok(Self { link: Arc::new(link), id, is_openshift, cache, files, left_paused, clouds })
+        Ok(Self { link: Arc::new(link), id, is_openshift, cache, files, left_paused, plain_http: PlainHttp::default(), clouds })
+    }
+
+    /// With hosts that may get credentials unencrypted.
+    #[must_use]
+    pub fn allowing(self, plain_http: PlainHttp) -> Self {
+        Self { plain_http, ..self }
+    }
+
+    /// The hosts that may get credentials unencrypted.
+    pub fn plain_http(&self) -> &PlainHttp {
+        &self.plain_http
     }
 
     /// The cluster's id.

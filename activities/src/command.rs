@@ -11,6 +11,7 @@ use windlass_engine::ActivityError;
 
 use crate::error::Failure;
 use crate::exec::Ended;
+use crate::shell;
 
 /// A release image is some hundred megabytes away at worst, a cloud's answers are seconds away.
 const LIMIT: Duration = Duration::from_secs(15 * 60);
@@ -32,12 +33,14 @@ fn find_in(program: &str, path: &OsStr) -> Option<PathBuf> {
 }
 
 /// Runs a program to its end. A failure is said to be unknown: it may have done part of its work.
+///
+/// What it prints is not repeated: it works with the logins of registries and clouds, and errors are recorded.
 pub(crate) async fn run(program: &Path, arguments: &[String]) -> Result<(), ActivityError> {
     let name = program.file_name().and_then(OsStr::to_str).unwrap_or("the command");
     let message = match output(program, arguments, LIMIT).await {
         Ok(ended) if ended.code == 0 => return Ok(()),
         Ok(ended) => {
-            format!("{name} failed (exit status: {}): {}", ended.code, tail(&String::from_utf8_lossy(&ended.stderr)))
+            format!("{name} failed (exit status: {}); run it by hand to see why: {name} {}", ended.code, shell::join(arguments))
         }
         Err(Failure::NotSent(cause)) => {
             return Err(ActivityError::permanent("command-failed", format!("{name} could not be started: {cause}")));
@@ -120,15 +123,14 @@ pub(crate) mod tests {
     }
 
     #[tokio::test]
-    async fn a_failure_repeats_the_end_of_what_was_said() {
+    async fn a_failure_is_told_by_name_and_exit_status_only() {
         let folder = tempfile::tempdir().unwrap();
         let check = async |body: &str, expect: Result<(), &str>| {
             let outcome = run(&script(folder.path(), "tool", body), &["a b".to_owned()]).await;
             assert_eq!(outcome.map_err(|error| error.message), expect.map_err(str::to_owned));
         };
         check("test \"$1\" = 'a b'", Ok(())).await;
-        check("echo no such image >&2; exit 3", Err("tool failed (exit status: 3): no such image")).await;
-        check("exit 1", Err("tool failed (exit status: 1): it printed nothing")).await;
+        check("echo no such image >&2; exit 3", Err("tool failed (exit status: 3); run it by hand to see why: tool 'a b'")).await;
         check("head -c 300000 /dev/zero; head -c 300000 /dev/zero >&2", Ok(())).await;
     }
 }

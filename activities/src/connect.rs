@@ -162,6 +162,11 @@ impl Connection {
         Kubeconfig::read(self).map(|kubeconfig| kubeconfig.context_names()).unwrap_or_default()
     }
 
+    /// Whether the kubeconfig takes any server for the cluster: it has `insecure-skip-tls-verify`, or `http://`.
+    pub fn is_unverified(&self) -> bool {
+        self.access().is_ok_and(|access| !access.verifies_server())
+    }
+
     fn access(&self) -> Result<Access, ConnectError> {
         Access::to(Kubeconfig::read(self)?.target(self.context.as_deref())?)
     }

@@ -95,7 +95,11 @@ impl Activity for ReadDeadlines {
         let pools = cx.world().list(&Query::default()).await?;
         let mut signers = Vec::new();
         for (namespace, name, _) in SIGNERS {
-            signers.extend(cx.world().get_metadata::<TlsSecret>(Some(namespace), name).await?);
+            match cx.world().get_metadata::<TlsSecret>(Some(namespace), name).await {
+                // Most logins should not have the signers' keys; preflight and plan say that their dates were not checked.
+                Err(error) if error.is_forbidden() => {}
+                signer => signers.extend(signer?),
+            }
         }
         Ok(deadlines(&Facts { version, pools, signers, paused: self.paused }))
     }
@@ -112,7 +116,7 @@ struct Facts {
 const KUBELET_SIGNER: &str = "kube-apiserver-to-kubelet-signer";
 
 /// Signers whose end cuts nodes off from the API server or the API server from nodes: where, which, and what then happens.
-const SIGNERS: [(&str, &str, &str); 3] = [
+pub(crate) const SIGNERS: [(&str, &str, &str); 3] = [
     ("openshift-kube-apiserver-operator", KUBELET_SIGNER, "kubelets reject the API server: no logs, exec, debug or attach"),
     (
         "openshift-kube-apiserver-operator",

@@ -1,15 +1,15 @@
 //! The permissions that activities need, so that they can be asked for before a run and named when one is missing.
 
 mod review;
+mod roles;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use serde_json::{Value, json};
 use windlass_engine::{Activity, ActivityName};
 
 use crate::lease;
-pub(crate) use review::lacking;
+pub use review::lacking;
+pub use roles::{Grantee, bindings, roles_granting};
 
 /// One permission.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -22,6 +22,28 @@ pub struct Permission {
     pub resource: &'static str,
     /// The namespace; none for cluster-wide permissions.
     pub namespace: Option<&'static str>,
+    /// The one object that it is for; none for all.
+    pub name: Option<&'static str>,
+}
+
+impl Permission {
+    /// For one object only.
+    #[must_use]
+    pub const fn named(self, name: &'static str) -> Self {
+        Self { name: Some(name), ..self }
+    }
+
+    /// Whether it allows everything that the other does.
+    pub fn covers(&self, other: &Self) -> bool {
+        (self.verb, self.group, self.resource) == (other.verb, other.group, other.resource)
+            && (self.namespace.is_none() || self.namespace == other.namespace)
+            && (self.name.is_none() || self.name == other.name)
+    }
+
+    /// Whether it gives access to Secrets. RBAC can't limit that to their metadata, so no activity depends on one.
+    pub fn is_on_secrets(&self) -> bool {
+        self.resource == "secrets"
+    }
 }
 
 impl fmt::Display for Permission {
@@ -32,8 +54,9 @@ impl fmt::Display for Permission {
     }
 }
 
-pub(crate) const fn on(verb: &'static str, group: &'static str, resource: &'static str) -> Permission {
-    Permission { verb, group, resource, namespace: None }
+/// A permission in the whole cluster.
+pub const fn on(verb: &'static str, group: &'static str, resource: &'static str) -> Permission {
+    Permission { verb, group, resource, namespace: None, name: None }
 }
 
 pub(crate) const fn within(
@@ -42,7 +65,7 @@ pub(crate) const fn within(
     group: &'static str,
     resource: &'static str,
 ) -> Permission {
-    Permission { verb, group, resource, namespace: Some(namespace) }
+    Permission { verb, group, resource, namespace: Some(namespace), name: None }
 }
 
 pub(crate) const CONFIG: &str = "config.openshift.io";
@@ -50,19 +73,17 @@ pub(crate) const MACHINE_CONFIG: &str = "machineconfiguration.openshift.io";
 const MACHINE: &str = "machine.openshift.io";
 const MACHINES: &str = "openshift-machine-api";
 
-const READ_VERSION: Permission = on("get", CONFIG, "clusterversions");
-const PATCH_VERSION: Permission = on("patch", CONFIG, "clusterversions");
+const READ_VERSION: Permission = on("get", CONFIG, "clusterversions").named("version");
+const PATCH_VERSION: Permission = on("patch", CONFIG, "clusterversions").named("version");
 const READ_POOL: Permission = on("get", MACHINE_CONFIG, "machineconfigpools");
 const LIST_POOLS: Permission = on("list", MACHINE_CONFIG, "machineconfigpools");
 /// Most clusters have none of these, and an older role does not name them.
 pub(crate) const LIST_OS_CONFIGS: Permission = on("list", MACHINE_CONFIG, "machineosconfigs");
 const PATCH_POOL: Permission = on("patch", MACHINE_CONFIG, "machineconfigpools");
 const LIST_HEALTH_CHECKS: Permission = within(MACHINES, "list", MACHINE, "machinehealthchecks");
-const READ_GATES: [Permission; 2] =
-    [within("openshift-config-managed", "get", "", "configmaps"), within("openshift-config", "get", "", "configmaps")];
-const READ_SIGNERS: [Permission; 2] = [
-    within("openshift-kube-apiserver-operator", "get", "", "secrets"),
-    within("openshift-kube-controller-manager-operator", "get", "", "secrets"),
+const READ_GATES: [Permission; 2] = [
+    within("openshift-config-managed", "get", "", "configmaps").named("admin-gates"),
+    within("openshift-config", "get", "", "configmaps").named("admin-acks"),
 ];
 
 /// What the shared watches need, and a look at a drain that does not end and at machines that are being deleted.
@@ -84,7 +105,7 @@ pub(crate) const WAIT: [Permission; 12] = [
 const CHECK_DRAINS: [Permission; 4] =
     [LIST_POOLS, on("list", "", "nodes"), on("list", "", "pods"), on("list", "policy", "poddisruptionbudgets")];
 
-const PREFLIGHT: [Permission; 12] = [
+const PREFLIGHT: [Permission; 10] = [
     READ_VERSION,
     on("list", CONFIG, "clusteroperators"),
     LIST_POOLS,
@@ -94,18 +115,18 @@ const PREFLIGHT: [Permission; 12] = [
     on("list", "certificates.k8s.io", "certificatesigningrequests"),
     on("list", "apiserver.openshift.io", "apirequestcounts"),
     LIST_HEALTH_CHECKS,
-    within("openshift-kube-apiserver-operator", "get", "", "secrets"),
-    within("openshift-kube-controller-manager-operator", "get", "", "secrets"),
     READ_GATES[0],
 ];
 
 /// What the preflight reads if it may; a check without its read says so and asks for the permission.
-pub(crate) const PREFLIGHT_OPTIONAL: [Permission; 23] = [
+pub(crate) const PREFLIGHT_OPTIONAL: [Permission; 25] = [
+    READ_MIRRORS[1],
+    READ_MIRRORS[2],
     LIST_OS_CONFIGS,
-    on("get", CONFIG, "infrastructures"),
-    on("get", CONFIG, "networks"),
-    on("get", CONFIG, "proxies"),
-    on("get", "operator.openshift.io", "etcds"),
+    on("get", CONFIG, "infrastructures").named("cluster"),
+    on("get", CONFIG, "networks").named("cluster"),
+    on("get", CONFIG, "proxies").named("cluster"),
+    on("get", "operator.openshift.io", "etcds").named("cluster"),
     on("get", MACHINE_CONFIG, "machineconfigs"),
     on("list", "", "persistentvolumes"),
     on("list", "", "services"),
@@ -116,7 +137,7 @@ pub(crate) const PREFLIGHT_OPTIONAL: [Permission; 23] = [
     on("list", "metal3.io", "baremetalhosts"),
     on("list", "operators.coreos.com", "clusterserviceversions"),
     on("list", "remediation.medik8s.io", "nodehealthchecks"),
-    within("openshift-etcd", "get", "", "configmaps"),
+    within("openshift-etcd", "get", "", "configmaps").named("etcd-endpoints"),
     within("openshift-image-registry", "list", "apps", "deployments"),
     within("openshift-ingress", "list", "apps", "deployments"),
     within("openshift-monitoring", "list", "apps", "deployments"),
@@ -128,9 +149,9 @@ pub(crate) const PREFLIGHT_OPTIONAL: [Permission; 23] = [
 
 /// What a worker needs to drive a cluster alone; the namespace itself comes with the roles.
 pub const LEASE: [Permission; 3] = [
-    within(lease::NAMESPACE, "get", "coordination.k8s.io", "leases"),
+    within(lease::NAMESPACE, "get", "coordination.k8s.io", "leases").named(lease::NAME),
     within(lease::NAMESPACE, "create", "coordination.k8s.io", "leases"),
-    within(lease::NAMESPACE, "patch", "coordination.k8s.io", "leases"),
+    within(lease::NAMESPACE, "patch", "coordination.k8s.io", "leases").named(lease::NAME),
 ];
 
 /// What a mirror in the cluster needs, and whoever adopts from it.
@@ -168,8 +189,11 @@ pub(crate) const UPDATE_ACTIVITIES: [ActivityName; 21] = [
 
 /// The permissions that an activity needs; none is known for names that are not activities on clusters.
 pub fn needed_by(activity: &str) -> Option<Vec<Permission>> {
+    let secret = |namespace, name| within(namespace, "get", "", "secrets").named(name);
+    let signers = crate::deadline::SIGNERS.map(|(namespace, name, _)| secret(namespace, name));
+    let roots = crate::credentials::ROOT.map(|(_, name)| secret("kube-system", name));
     let table: &[(ActivityName, &[&[Permission]])] = &[
-        (crate::preflight::Preflight::NAME, &[&PREFLIGHT, &PREFLIGHT_OPTIONAL, &READ_GATES]),
+        (crate::preflight::Preflight::NAME, &[&PREFLIGHT, &PREFLIGHT_OPTIONAL, &READ_GATES, &signers]),
         (crate::release::ResolvePath::NAME, &[&READ_GRAPH]),
         (crate::release::ResolveHop::NAME, &[&[READ_VERSION]]),
         (crate::channel::SetChannel::NAME, &[&[READ_VERSION, PATCH_VERSION]]),
@@ -192,7 +216,7 @@ pub fn needed_by(activity: &str) -> Option<Vec<Permission>> {
         (crate::target::SetUpstream::NAME, &[&[READ_VERSION, PATCH_VERSION]]),
         (crate::target::CheckRisks::NAME, &[&[READ_VERSION]]),
         (crate::target::CheckDisconnected::NAME, &[&READ_MIRRORS]),
-        (crate::credentials::ReadCredentials::NAME, &[&READ_CREDENTIALS]),
+        (crate::credentials::ReadCredentials::NAME, &[&READ_CREDENTIALS, &roots]),
         (crate::credentials::CheckCredentialFiles::NAME, &[&[LIST_CREDENTIALS_REQUESTS]]),
         (crate::credentials::ExtractRequests::NAME, &[]),
         (crate::credentials::RunCcoctl::NAME, &[]),
@@ -202,8 +226,8 @@ pub fn needed_by(activity: &str) -> Option<Vec<Permission>> {
         // Asks Prometheus, addresses and commands of the user, with their own logins.
         (crate::health::ProbeHealth::NAME, &[]),
         (crate::inventory::ReadInventory::NAME, &[&READ_INVENTORY]),
-        (crate::estimate::ReadEstimates::NAME, &[&[READ_VERSION, on("get", CONFIG, "infrastructures")]]),
-        (crate::deadline::ReadDeadlines::NAME, &[&[READ_VERSION, LIST_POOLS], &READ_SIGNERS]),
+        (crate::estimate::ReadEstimates::NAME, &[&[READ_VERSION, on("get", CONFIG, "infrastructures").named("cluster")]]),
+        (crate::deadline::ReadDeadlines::NAME, &[&[READ_VERSION, LIST_POOLS], &signers]),
         (crate::verify::CheckHealth::NAME, &[&WAIT]),
         (crate::verify::FinalVerification::NAME, &[&WAIT, &[LIST_HEALTH_CHECKS]]),
         (crate::ovn::check::CheckCentral::NAME, &[&LOOK_AT_CENTRAL]),
@@ -219,27 +243,29 @@ pub fn needed_by(activity: &str) -> Option<Vec<Permission>> {
 }
 
 /// The update service may be behind the cluster's proxy, with a certificate that only the cluster trusts.
-const READ_GRAPH: [Permission; 4] = [
+const READ_GRAPH: [Permission; 5] = [
     READ_VERSION,
     on("list", "", "nodes"),
-    on("get", CONFIG, "proxies"),
-    within("openshift-config-managed", "get", "", "configmaps"),
+    on("get", CONFIG, "proxies").named("cluster"),
+    within("openshift-config-managed", "get", "", "configmaps").named("trusted-ca-bundle"),
+    within("openshift-config-managed", "get", "", "configmaps").named("default-ingress-cert"),
 ];
 const READ_INVENTORY: [Permission; 4] =
     [READ_VERSION, LIST_POOLS, on("list", "", "nodes"), on("list", "operators.coreos.com", "clusterserviceversions")];
 pub(crate) const OPERATOR: &str = "operator.openshift.io";
 const LIST_CREDENTIALS_REQUESTS: Permission = on("list", "cloudcredential.openshift.io", "credentialsrequests");
 /// The secrets that operators ask for are looked up where the login may; a role over all secrets would be too much for that.
-const READ_CREDENTIALS: [Permission; 7] = [
+const READ_CREDENTIALS: [Permission; 6] = [
     READ_VERSION,
-    on("get", CONFIG, "infrastructures"),
-    on("get", CONFIG, "authentications"),
-    on("get", CONFIG, "clusteroperators"),
-    on("get", OPERATOR, "cloudcredentials"),
-    within("kube-system", "get", "", "secrets"),
+    on("get", CONFIG, "infrastructures").named("cluster"),
+    on("get", CONFIG, "authentications").named("cluster"),
+    on("get", CONFIG, "clusteroperators").named(crate::credentials::OPERATOR),
+    on("get", OPERATOR, "cloudcredentials").named("cluster"),
     LIST_CREDENTIALS_REQUESTS,
 ];
-const HOLD_CREDENTIALS: [Permission; 2] = [on("get", OPERATOR, "cloudcredentials"), on("patch", OPERATOR, "cloudcredentials")];
+const HOLD_CREDENTIALS: [Permission; 2] =
+    [on("get", OPERATOR, "cloudcredentials").named("cluster"), on("patch", OPERATOR, "cloudcredentials").named("cluster")];
+/// The ConfigMap with a release's signature is named after its digest.
 const READ_MIRRORS: [Permission; 3] = [
     within("openshift-config-managed", "get", "", "configmaps"),
     on("list", CONFIG, "imagedigestmirrorsets"),
@@ -248,112 +274,19 @@ const READ_MIRRORS: [Permission; 3] = [
 /// A command in a container is asked for with GET where it goes over a WebSocket, and with POST elsewhere.
 pub(crate) const LOOK_AT_CENTRAL: [Permission; 5] = [
     on("list", "", "nodes"),
-    within(crate::ovn::NAMESPACE, "get", "apps", "deployments"),
+    within(crate::ovn::NAMESPACE, "get", "apps", "deployments").named("ovn-central"),
     within(crate::ovn::NAMESPACE, "list", "", "pods"),
     within(crate::ovn::NAMESPACE, "get", "", "pods/exec"),
     within(crate::ovn::NAMESPACE, "create", "", "pods/exec"),
 ];
 const HOLD_HEALTH_CHECK: [Permission; 2] =
     [within(MACHINES, "get", MACHINE, "machinehealthchecks"), within(MACHINES, "patch", MACHINE, "machinehealthchecks")];
-const ANSWER_GATES: [Permission; 2] =
-    [within("openshift-config", "patch", "", "configmaps"), within("openshift-config", "create", "", "configmaps")];
+const ANSWER_GATES: [Permission; 2] = [
+    within("openshift-config", "patch", "", "configmaps").named("admin-acks"),
+    within("openshift-config", "create", "", "configmaps"),
+];
 
-const RBAC: &str = "rbac.authorization.k8s.io";
-
-/// Verbs by group and resource.
-type Rules = BTreeMap<(&'static str, &'static str), BTreeSet<&'static str>>;
-
-/// What the named activities and the worker that makes them need.
+/// What the named activities need.
 pub fn needed_for<'a>(activities: impl IntoIterator<Item = &'a str>) -> impl Iterator<Item = Permission> {
-    activities.into_iter().filter_map(needed_by).flatten().chain(LEASE)
-}
-
-/// The cluster role, and one role a namespace, that grant these permissions; ready to apply.
-pub fn roles_granting(permissions: impl IntoIterator<Item = Permission>) -> Vec<Value> {
-    let mut verbs: BTreeMap<Option<&str>, Rules> = BTreeMap::new();
-    for permission in permissions {
-        let rules = verbs.entry(permission.namespace).or_default();
-        rules.entry((permission.group, permission.resource)).or_default().insert(permission.verb);
-    }
-    let mut roles = Vec::new();
-    for (namespace, rules) in verbs {
-        if namespace == Some(lease::NAMESPACE) {
-            // No role can be made in a namespace that is not there; with it, nobody needs to be allowed to make one.
-            roles.push(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": lease::NAMESPACE}}));
-        }
-        roles.push(role(namespace, rules));
-    }
-    roles
-}
-
-fn role(namespace: Option<&str>, rules: Rules) -> Value {
-    let rule = |((group, resource), verbs): ((&str, &str), BTreeSet<&str>)| json!({"apiGroups": [group], "resources": [resource], "verbs": verbs});
-    let rules: Vec<Value> = rules.into_iter().map(rule).collect();
-    let api = format!("{RBAC}/v1");
-    match namespace {
-        None => json!({"apiVersion": api, "kind": "ClusterRole", "metadata": {"name": "windlass"}, "rules": rules}),
-        Some(namespace) => {
-            json!({"apiVersion": api, "kind": "Role", "metadata": {"name": "windlass", "namespace": namespace}, "rules": rules})
-        }
-    }
-}
-
-/// Who gets the permissions.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Grantee {
-    /// A user, as the cluster knows them: `oc whoami`.
-    User(String),
-    /// A group.
-    Group(String),
-    /// A service account.
-    ServiceAccount {
-        /// Its namespace.
-        namespace: String,
-        /// Its name.
-        name: String,
-    },
-}
-
-impl Grantee {
-    fn subject(&self) -> Value {
-        match self {
-            Self::User(name) => json!({"apiGroup": RBAC, "kind": "User", "name": name}),
-            Self::Group(name) => json!({"apiGroup": RBAC, "kind": "Group", "name": name}),
-            Self::ServiceAccount { namespace, name } => json!({"kind": "ServiceAccount", "name": name, "namespace": namespace}),
-        }
-    }
-}
-
-/// One binding for each of the roles among these objects.
-pub fn bindings(roles: &[Value], grantees: &[Grantee]) -> Vec<Value> {
-    let subjects: Vec<Value> = grantees.iter().map(Grantee::subject).collect();
-    let binding = |role: &Value| {
-        let kind = role["kind"].as_str().filter(|kind| kind.ends_with("Role"))?;
-        Some(json!({
-            "apiVersion": format!("{RBAC}/v1"), "kind": format!("{kind}Binding"), "metadata": role["metadata"],
-            "roleRef": {"apiGroup": RBAC, "kind": kind, "name": role["metadata"]["name"]}, "subjects": subjects,
-        }))
-    };
-    roles.iter().filter_map(binding).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn roles_are_gathered_by_namespace_and_resource() {
-        let needed = needed_for(["pause-pool", "list-pools", "resume-health-check", "not-an-activity"]);
-        let roles = roles_granting(needed.chain(MIRROR));
-        let rule =
-            |group: &str, resource: &str, verbs: &[&str]| json!({"apiGroups": [group], "resources": [resource], "verbs": verbs});
-        assert_eq!(roles[0]["rules"], json!([rule(MACHINE_CONFIG, "machineconfigpools", &["get", "list", "patch"])]));
-        assert_eq!(roles[1]["metadata"]["namespace"], MACHINES);
-        assert_eq!(roles[1]["rules"], json!([rule(MACHINE, "machinehealthchecks", &["get", "patch"])]));
-        assert_eq!(roles[2]["kind"], "Namespace");
-        assert_eq!(roles[3]["metadata"]["namespace"], "windlass");
-        let secrets = rule("", "secrets", &["create", "delete", "list", "patch"]);
-        assert_eq!(roles[3]["rules"], json!([secrets, rule("coordination.k8s.io", "leases", &["create", "get", "patch"])]));
-        assert_eq!(roles.len(), 4);
-    }
+    activities.into_iter().filter_map(needed_by).flatten()
 }

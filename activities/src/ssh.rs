@@ -19,6 +19,24 @@ const LIMIT: Duration = Duration::from_secs(60);
 const OPTIONS: [&str; 8] =
     ["-o", "BatchMode=yes", "-o", "ConnectTimeout=10", "-o", "ServerAliveInterval=5", "-o", "ServerAliveCountMax=3"];
 
+/// The hosts get neither the agent nor a display nor ports, whatever the user's configuration says.
+const NO_FORWARDING: [&str; 4] = ["-a", "-x", "-o", "ClearAllForwardings=yes"];
+
+/// Why `ssh` may not get through, in its own words. Nothing else of its output is repeated: a `ProxyCommand` writes there, too.
+const CAUSES: [&str; 11] = [
+    "Permission denied",
+    "Host key verification failed",
+    "Too many authentication failures",
+    "Could not resolve hostname",
+    "No route to host",
+    "Network is unreachable",
+    "Connection refused",
+    "Connection timed out",
+    "Connection reset",
+    "Connection closed",
+    "closed by remote host",
+];
+
 /// What `ssh` itself ends with when it does not get through.
 pub(crate) const NOT_THROUGH: i32 = 255;
 
@@ -73,7 +91,13 @@ impl<'a> Ssh<'a> {
         let program = self.program.as_deref().ok_or_else(|| Failure::NotSent(MISSING.to_owned()))?;
         // Never closed.
         let _turn = self.cluster.link.logins.acquire().await;
-        output(program, &self.arguments(words), LIMIT).await
+        let ended = output(program, &self.arguments(words), LIMIT).await?;
+        if ended.code != NOT_THROUGH {
+            return Ok(ended);
+        }
+        let printed = ended.in_words();
+        let cause = CAUSES.into_iter().find(|cause| printed.contains(cause)).unwrap_or("ssh failed (exit status: 255)");
+        Ok(Ended { stdout: Vec::new(), stderr: cause.into(), code: NOT_THROUGH })
     }
 
     fn check_program(&self) -> Result<(), ActivityError> {
@@ -86,7 +110,7 @@ impl<'a> Ssh<'a> {
         // Only root may do what is done there; `sudo` must not ask either.
         let sudo: &[&str] = if self.user == "root" { &[] } else { &["sudo", "-n", "--"] };
         let remote: Vec<String> = sudo.iter().chain(words).map(|word| quoted(word)).collect();
-        let own = OPTIONS.into_iter().chain(["-l", self.user, "--", &address]);
+        let own = OPTIONS.into_iter().chain(NO_FORWARDING).chain(["-l", self.user, "--", &address]);
         own.map(str::to_owned).chain([remote.join(" ")]).collect()
     }
 }

@@ -4,9 +4,12 @@ use std::ffi::OsString;
 use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::Once;
 
 use clap::error::ErrorKind;
 use clap::{Args, FromArgMatches as _, Parser};
+use windlass_activities::shell::quote;
+use windlass_engine::journal::{JournalError, private};
 
 use crate::books::worker_of;
 use crate::commands::Command;
@@ -42,6 +45,9 @@ pub(crate) struct Global {
     /// Kubeconfig context [default: the current context]
     #[arg(long, value_name = "NAME", global = true, help_heading = GLOBAL)]
     pub(crate) context: Option<String>,
+    /// Allow credentials to go to this host over http://; may be repeated [env: WINDLASS_ALLOW_HTTP]
+    #[arg(long, value_name = "HOST", env = "WINDLASS_ALLOW_HTTP", hide_env = true, value_delimiter = ',', global = true, help_heading = GLOBAL)]
+    pub(crate) allow_http: Vec<String>,
     /// Output format: table, json or yaml
     #[arg(short, long, value_name = "FORMAT", value_enum, ignore_case = true, default_value_t, hide_possible_values = true, global = true, help_heading = GLOBAL)]
     output: Format,
@@ -81,9 +87,22 @@ pub(crate) struct App {
 impl App {
     /// The journal's directory: as named, else under the XDG state directory.
     pub(crate) fn journal(&self) -> Result<PathBuf, Failure> {
-        journal_dir(self.global.journal.clone()).ok_or_else(|| {
+        static CHECKED: Once = Once::new();
+        let dir = journal_dir(self.global.journal.clone()).ok_or_else(|| {
             Failure::usage("there is no home directory to keep the journal in", "name a directory with --journal DIR")
-        })
+        })?;
+        // Reading a colleague's journal is allowed; writing to it is refused when it is opened.
+        CHECKED.call_once(|| match private::check(&dir) {
+            Ok(true) => self.ui.insist(&format!(
+                "warning: other users can read the journal; fix it with: chmod -R go= {}",
+                quote(dir.display())
+            )),
+            Err(JournalError::Io { path, source, .. }) if dir.join("log").exists() => {
+                self.ui.insist(&format!("warning: {}: {source}", path.display()));
+            }
+            Ok(false) | Err(_) => {}
+        });
+        Ok(dir)
     }
 }
 
@@ -172,12 +191,15 @@ fn block_on<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, F
     outcome
 }
 
+/// kube logs the whole address of each request, also a probe's secret one. Requests to the cluster are logged by us.
+const ADDRESSES_OFF: &str = "kube_client::client::builder=off";
+
 /// Diagnostics, only when asked for: the journal is the record, not the log.
 fn log_to_stderr(verbose: u8) {
     let named = std::env::var("WINDLASS_LOG").or_else(|_| std::env::var("RUST_LOG")).ok();
     let asked = (verbose > 1).then(|| "debug".to_owned());
     if let Some(filter) = named.or(asked) {
-        let filter = tracing_subscriber::EnvFilter::new(filter);
+        let filter = tracing_subscriber::EnvFilter::new(format!("{filter},{ADDRESSES_OFF}"));
         tracing_subscriber::fmt()
             .with_env_filter(filter)
             .with_writer(std::io::stderr)

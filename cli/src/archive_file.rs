@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::Path;
 
+use windlass_activities::shell::quote;
 use windlass_engine::Record;
 use windlass_engine::archive::{self, Archive, ReadError};
 
@@ -37,7 +38,7 @@ impl Trust {
 
     /// Refuses an export that nobody vouches for who is trusted here.
     pub(crate) fn demand(self, path: &Path, archive: &Archive, command: &str) -> Result<(), Failure> {
-        let name = path.display();
+        let name = quote(path.display());
         match self {
             Self::Ours | Self::Named => Ok(()),
             Self::Stranger => {

@@ -185,8 +185,8 @@ pub(crate) fn names(runs: &[RunId]) -> Vec<String> {
     let name = |(run, id): (&RunId, &String)| {
         let short = format!("{run:#}");
         let shared = |end: &str| ids.iter().filter(|other| other.ends_with(end)).count() > 1;
-        let ends = (0..=id.len() - short.len()).rev().map(|from| &id[from..]).filter(|end| !end.starts_with('-'));
-        ends.skip_while(|end| shared(end)).next().unwrap_or(id).to_owned()
+        let mut ends = (0..=id.len() - short.len()).rev().map(|from| &id[from..]).filter(|end| !end.starts_with('-'));
+        ends.find(|end| !shared(end)).unwrap_or(id).to_owned()
     };
     runs.iter().zip(&ids).map(name).collect()
 }

@@ -37,7 +37,7 @@ const NOTIFY: &str = "notify";
 pub(crate) const NOTIFY_COMMAND: &str = "notify.command";
 const BELL: &str = "notify.bell";
 
-pub(crate) static SETTINGS: [Setting; 9] = [
+pub(crate) static SETTINGS: [Setting; 10] = [
     Setting {
         key: "window",
         option: Some("window"),
@@ -80,6 +80,13 @@ pub(crate) static SETTINGS: [Setting; 9] = [
         unless: &["mirror"],
         about: "Mirror for journals that have none yet: a directory, or `cluster`.",
         example: "/mnt/share/windlass",
+    },
+    Setting {
+        key: "allow-http",
+        option: Some("allow-http"),
+        unless: &["allow-http"],
+        about: "Hosts that may get credentials over http://, separated by commas.",
+        example: "localhost:9090",
     },
     Setting {
         key: "output",
@@ -229,7 +236,7 @@ impl Config {
         };
         let applies = |entry: &&Entry| {
             let Some(option) = entry.setting.option else { return false };
-            let open = has(option).is_some() && !entry.setting.unless.iter().any(|long| is_typed(&long));
+            let open = has(option).is_some() && !entry.setting.unless.iter().any(is_typed);
             open && !(option == "mirror" && has_mirror())
         };
         self.entries.iter().filter(applies).collect()
@@ -256,7 +263,7 @@ impl Config {
 impl Setting {
     /// Whether it decides what a run does, and so is named beside its plan.
     pub(crate) fn is_about_the_run(&self) -> bool {
-        !matches!(self.key, "output" | NOTIFY_COMMAND)
+        !matches!(self.key, "allow-http" | "output" | NOTIFY_COMMAND)
     }
 
     /// A line as it may stand in the file.
@@ -271,12 +278,12 @@ pub(crate) fn template() -> String {
     let mut section = "";
     for setting in &SETTINGS {
         let parent = setting.key.split_once('.').map_or("", |(parent, _)| parent);
-        text.push_str(&format!("\n# {}\n", setting.about));
+        text.extend(["\n# ", setting.about, "\n"]);
         if parent != section {
-            text.push_str(&format!("#{parent}:\n"));
+            text.extend(["#", parent, ":\n"]);
             section = parent;
         }
-        text.push_str(&format!("#{}{}\n", if parent.is_empty() { "" } else { "  " }, setting.sample()));
+        text.extend([if parent.is_empty() { "#" } else { "#  " }, &setting.sample(), "\n"]);
     }
     text
 }
@@ -300,11 +307,9 @@ pub(crate) fn innermost(mut matches: &ArgMatches) -> &ArgMatches {
 fn flattened(file: Map<String, Value>) -> Vec<(String, Value)> {
     let mut flat = Vec::new();
     for (key, value) in file {
-        match value {
-            Value::Object(inner) if key == NOTIFY => {
-                flat.extend(inner.into_iter().map(|(below, value)| (format!("{key}.{below}"), value)));
-            }
-            value => flat.push((key, value)),
+        match value.as_object().filter(|_| key == NOTIFY) {
+            Some(inner) => flat.extend(inner.iter().map(|(below, value)| (format!("{key}.{below}"), value.clone()))),
+            None => flat.push((key, value)),
         }
     }
     flat
@@ -329,9 +334,9 @@ fn texts(value: &Value) -> Option<Vec<String>> {
         Value::Number(value) => Some(value.to_string()),
         Value::String(_) | Value::Null | Value::Array(_) | Value::Object(_) => None,
     };
-    match value {
-        Value::Array(values) if !values.is_empty() => values.iter().map(text).collect(),
-        value => text(value).map(|text| vec![text]),
+    match value.as_array().filter(|values| !values.is_empty()) {
+        Some(values) => values.iter().map(text).collect(),
+        None => text(value).map(|text| vec![text]),
     }
 }
 

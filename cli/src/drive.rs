@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use windlass_activities::shell::quote;
 use windlass_engine::control::{Request, What, text_digest};
 use windlass_engine::journal::{DiskJournal, Journal, RecoveryNote};
 use windlass_engine::remote::Listener;
@@ -158,7 +159,8 @@ pub(crate) async fn follow(app: &App, dir: &Path, run: RunId) -> Outcome {
 async fn conclude_watched(app: &App, dir: &Path, run: Option<OpenRun>, ending: Ending) -> Exit {
     let Some(run) = run else { return Exit::NeedsPerson };
     if ending == Ending::Interrupted && run.ended.is_none() && worker_of(dir).await.is_some() {
-        app.ui.talk(&format!("run {:#} continues in its worker\nnext: windlass status --watch {:#}", run.run, run.run));
+        app.ui.talk(&format!("run {:#} continues in its worker", run.run));
+        app.ui.talk(&format!("next: windlass status --watch {:#}", run.run));
         return Exit::NeedsPerson;
     }
     conclude(app, &[run], ending)
@@ -205,7 +207,9 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: Ending) -> Exit {
         let (line, next, one) = conclusion(run, ending);
         app.ui.prose(&line);
         for held in run.held.iter().filter(|_| run.ended.is_some()) {
-            app.ui.insist(&format!("not reverted: {}", change::with_way_back(held.1).join("\n")));
+            for line in &change::not_reverted(held.1) {
+                app.ui.insist(line);
+            }
         }
         for command in next {
             app.ui.insist(&format!("next: {command}"));
@@ -257,7 +261,8 @@ fn conclusion(run: &OpenRun, ending: Ending) -> (String, Vec<String>, Exit) {
         }
         RunStatus::Running | RunStatus::Waiting => {
             let gates: Vec<String> = run.open_gates().map(str::to_owned).collect();
-            let mut next: Vec<String> = gates.iter().map(|gate| format!("windlass approve {id:#} {gate} --reason '…'")).collect();
+            let mut next: Vec<String> =
+                gates.iter().map(quote).map(|gate| format!("windlass approve {id:#} {gate} --reason '…'")).collect();
             next.push(format!("windlass resume {id:#}"));
             (format!("run {id:#} is waiting for approval at gate {}", gates.join(", ")), next, Exit::NeedsPerson)
         }

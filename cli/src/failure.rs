@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
+use windlass_activities::shell::quote;
 use windlass_engine::control::Refusal;
-use windlass_engine::journal::JournalError;
+use windlass_engine::journal::{JournalError, private};
 
 use crate::words;
 
@@ -146,6 +147,11 @@ impl From<JournalError> for Failure {
             }
             JournalError::Conflict { .. } => (Kind::Failed, "run `windlass verify`, then retry".to_owned()),
             JournalError::TooLarge { .. } => (Kind::Usage, "make the input smaller, then retry".to_owned()),
+            JournalError::Io { action: private::REFUSING, .. } => (
+                Kind::Failed,
+                "name a new directory with --journal DIR; or, if this journal is yours, make it private (chown, chmod -R go=)"
+                    .to_owned(),
+            ),
             JournalError::Io { path, .. } => (Kind::Failed, format!("check that you can read and write {}", path.display())),
         };
         Self::new(kind, error.to_string(), next)
@@ -159,7 +165,7 @@ impl From<Refusal> for Failure {
             Refusal::RunExists { .. } => (Kind::Usage, "`windlass list` shows the runs".to_owned()),
             Refusal::RunEnded { run } => (Kind::Usage, format!("`windlass history {run:#}` shows how it ended")),
             Refusal::GateNotOpen { run, open, .. } => match open.first() {
-                Some(gate) => (Kind::NotFound, format!("windlass approve {run:#} {gate}")),
+                Some(gate) => (Kind::NotFound, format!("windlass approve {run:#} {}", quote(gate))),
                 None => (Kind::NotFound, format!("`windlass explain {run:#}` says what it is waiting for")),
             },
             Refusal::NotParked { run } | Refusal::NotPaused { run } => {

@@ -106,7 +106,7 @@ fn first_page(command: &Command) -> String {
         };
         let lines: String = names.iter().filter_map(|name| about(name).map(|about| format!("  {name:<15}  {about}\n"))).collect();
         if !lines.is_empty() {
-            page.push_str(&format!("\n{}{lines}", headed(heading, group)));
+            page.extend(["\n", &headed(heading, group), &lines]);
         }
     }
     page + "\n" + &headed(heading, "Global options") + "{options}{after-help}"
@@ -121,7 +121,7 @@ fn page(command: Command) -> Command {
     let name = command.get_name().to_owned();
     let heading = *command.get_styles().get_header();
     let examples = |lines: &str| {
-        let lines: String = lines.lines().map(|line| format!("  {line}\n")).collect();
+        let lines: String = lines.lines().flat_map(|line| ["  ", line, "\n"]).collect();
         headed(&heading, if lines.lines().count() == 1 { "Example" } else { "Examples" }) + lines.trim_end()
     };
     let command = if DRIVING.contains(&name.as_str()) { command.arg(notify()) } else { command };

@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use windlass_engine::RunId;
+use windlass_engine::journal::private;
 
 use crate::failure::{Failure, Kind};
 
@@ -39,7 +39,7 @@ impl Intake {
         let text = serde_json::to_vec(&Mark { run, finish })
             .map_err(|e| Failure::new(Kind::Failed, format!("the import can't be recorded: {e}"), "retry"))?;
         let write = || {
-            let mut file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&path)?;
+            let mut file = private::create(&path)?;
             file.write_all(&text)?;
             file.sync_all()?;
             fs::File::open(dir)?.sync_all()

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -14,12 +15,15 @@ use serde::Serialize;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
-use windlass_engine::archive::Redactor;
+use windlass_activities::shell::quote;
+use windlass_engine::journal::private;
+use windlass_engine::secrets::scrub;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{CommandId, RunEnd, Timestamp};
 
 use crate::app::App;
 use crate::live::Board;
+use crate::printable::visible;
 use crate::render::logbook;
 use crate::ui::Ui;
 use crate::words;
@@ -144,7 +148,7 @@ impl Notifier {
     fn save(&self) {
         let Some(path) = &self.store else { return };
         let text = serde_json::to_vec(&self.called).unwrap_or_default();
-        if let Err(error) = fs::write(path, text) {
+        if let Err(error) = private::create(path).and_then(|mut file| file.write_all(&text)) {
             tracing::warn!(%error, "could not save which notifications were sent");
         }
     }
@@ -185,9 +189,9 @@ fn needs(board: &Board, now: Timestamp) -> Vec<Need> {
         needs.push(need("parked", format!("{run}/parked"), "", &text, format!("windlass explain {short}")));
     }
     for gate in board.view.open_gates() {
-        let opened = gate.opened_at.map_or(0, |at| at.as_micros());
+        let opened = gate.opened_at.unwrap_or_default().as_micros();
         let text = format!("gate {} needs approval: {}", gate.name, gate.text);
-        let next = format!("windlass approve {short} {} --reason '…'", gate.name);
+        let next = format!("windlass approve {short} {} --reason '…'", quote(&gate.name));
         needs.push(need("gate", format!("{run}/gate/{}/{opened}", gate.name), &gate.name, &text, next));
     }
     if let Some((step, why)) = board.at(now).trouble() {
@@ -201,10 +205,7 @@ fn needs(board: &Board, now: Timestamp) -> Vec<Need> {
 
 /// Others may read a message than read the journal.
 fn without_secrets(notice: Notice) -> Notice {
-    match Redactor::new(&[]) {
-        Ok(mut redactor) => Notice { text: redactor.scrub(&notice.text), ..notice },
-        Err(_) => Notice { text: String::new(), ..notice },
-    }
+    Notice { text: visible(&scrub(&notice.text)), ..notice }
 }
 
 fn trouble(ended: Result<Result<(), String>, tokio::task::JoinError>) -> Option<String> {
@@ -258,7 +259,7 @@ async fn ended(child: &mut Child, text: &[u8]) -> Result<(), String> {
     }
     let status = child.wait().await.map_err(|error| error.to_string())?;
     let said = String::from_utf8_lossy(&said);
-    let last = said.lines().rfind(|line| !line.trim().is_empty()).map(|line| format!(": {line}")).unwrap_or_default();
+    let last = said.lines().rfind(|line| !line.trim().is_empty()).map(|line| format!(": {}", scrub(line))).unwrap_or_default();
     if status.success() { Ok(()) } else { Err(format!("failed ({status}){last}")) }
 }
 

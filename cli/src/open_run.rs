@@ -114,7 +114,8 @@ impl OpenHere {
     /// Says it before anything else.
     fn say(&self, ui: &Ui) {
         ui.talk(&self.line);
-        ui.talk(&format!("next: {}\n", self.next));
+        ui.talk(&format!("next: {}", self.next));
+        ui.talk("");
     }
 
     /// Another run can't start beside it.

@@ -2,7 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read as _, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{FileTypeExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
 use base64::Engine as _;
@@ -10,6 +10,8 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use ring::rand::SystemRandom;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use windlass_activities::parse::decode;
+use windlass_activities::shell::quote;
+use windlass_engine::journal::private;
 use windlass_engine::{Json, Timestamp};
 use windlass_workflows::{PlanFile, PlanFileError};
 
@@ -32,7 +34,9 @@ pub(crate) fn write(plan: PlanFile, path: &Path, key: &SigningKey) -> Result<(),
         Failure::new(Kind::Failed, message, "plan again")
     })?;
     let failed = |e| Failure::io("writing the plan to", path, &e);
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path).map_err(failed)?;
+    // A pipe or a terminal, as behind /dev/stdout, has no mode of ours.
+    let is_stream = path.metadata().is_ok_and(|found| found.file_type().is_fifo() || found.file_type().is_char_device());
+    let mut file = if is_stream { OpenOptions::new().write(true).open(path) } else { private::create(path) }.map_err(failed)?;
     file.write_all(text.as_bytes()).map_err(failed)
 }
 
@@ -90,11 +94,15 @@ impl SigningKey {
     /// Reads the key beside the journal, if there is one.
     pub(crate) fn known(journal: &Path) -> Result<Option<Self>, Failure> {
         let path = journal.join(KEY_FILE);
-        match std::fs::read(&path) {
+        let mut bytes = Vec::new();
+        match private::open_key(&path).and_then(|mut file| file.read_to_end(&mut bytes)) {
+            Ok(_) => Self::parse(&bytes, journal).map(Some),
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(None),
-            outcome => {
-                let bytes = outcome.map_err(|e| Failure::io("reading the key in", &path, &e))?;
-                Self::parse(&bytes, journal).map(Some)
+            Err(e) => {
+                let name = quote(path.display());
+                let next =
+                    format!("if no one else can have read it: chmod 600 {name}; otherwise remove it, and a new one is created");
+                Err(Failure::new(Kind::Failed, format!("can't use the signing key {name}: {e}"), next))
             }
         }
     }
@@ -109,6 +117,7 @@ impl SigningKey {
 
     fn make(journal: &Path, path: &Path) -> Result<Vec<u8>, Failure> {
         use std::os::unix::fs::DirBuilderExt as _;
+        private::check(journal)?;
         let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(journal);
         made.map_err(|e| Failure::io("creating the journal's directory", journal, &e))?;
         let document = Ed25519KeyPair::generate_pkcs8(&SystemRandom::new()).map_err(|_| {

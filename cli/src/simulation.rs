@@ -150,12 +150,14 @@ fn faults_help() -> String {
         ("Kube-OVN", hazards::KUBE_OVN.iter().collect()),
     ];
     for (title, hazards) in groups {
-        text.line(format!("\n{title}:"));
+        text.push('\n');
+        text.line(format!("{title}:"));
         for hazard in hazards {
             text.line(format!("  F{:<3} {}", hazard.number, hazard.title));
         }
     }
-    text.line("\nJoin several with commas: --faults F1,F7,harsh. docs/hazards.md has the format of scenario files.");
+    text.push('\n');
+    text.line("Join several with commas: --faults F1,F7,harsh. docs/hazards.md has the format of scenario files.");
     text
 }
 

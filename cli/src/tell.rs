@@ -7,6 +7,7 @@ use std::time::Duration;
 use windlass_engine::control::{Refusal, Request, What, record_offline_with};
 use windlass_engine::journal::{DiskJournal, Journal, JournalError, JournalOptions};
 use windlass_engine::remote::{Remote, RemoteError};
+use windlass_engine::secrets::{scrub, scrub_json};
 use windlass_engine::{Clock, RunId};
 
 use crate::app::App;
@@ -53,9 +54,15 @@ pub(crate) fn host() -> String {
     if name.trim().is_empty() { "localhost".to_owned() } else { name.trim().to_owned() }
 }
 
-/// A request by whoever is at the keyboard.
-pub(crate) fn request(run: RunId, reason: Option<String>, what: What) -> Request {
-    Request { run, by: who(), reason, what }
+/// A request by the person at the keyboard, without secrets that they pasted along with their words.
+pub(crate) fn request(run: RunId, reason: Option<String>, mut what: What) -> Request {
+    if let What::Note { text } | What::MarkDone { evidence: text, .. } = &mut what {
+        *text = scrub(text).into_owned();
+    }
+    if let What::Signal { payload: json, .. } | What::MarkDone { output: Some(json), .. } = &mut what {
+        *json = scrub_json(json.clone());
+    }
+    Request { run, by: who(), reason: reason.map(|reason| scrub(&reason).into_owned()), what }
 }
 
 /// Tells a run something, and says that it is done.

@@ -5,8 +5,10 @@ use std::io::{IsTerminal, Write};
 use clap::ValueEnum;
 use console::{Style, Term};
 use serde::Serialize;
+use windlass_engine::secrets::scrub;
 
 use crate::failure::{Failure, Kind};
+use crate::printable::{Printable, visible};
 use crate::render::wrap::wrap;
 use crate::terminal;
 
@@ -75,8 +77,18 @@ impl Ui {
         self.detail == Detail::Quiet
     }
 
-    /// Writes data to stdout. A reader that has gone (`| head`) ends the program quietly.
-    pub(crate) fn data(&self, text: &str) -> Result<(), Failure> {
+    /// Writes lines for people to stdout.
+    pub(crate) fn data(&self, lines: &str) -> Result<(), Failure> {
+        self.styled(&Printable::of(lines))
+    }
+
+    /// The same in colours.
+    pub(crate) fn styled(&self, lines: &Printable) -> Result<(), Failure> {
+        self.exact(&lines.to_string())
+    }
+
+    /// Writes what programs read to stdout, unchanged. A reader that has gone (`| head`) ends the program quietly.
+    pub(crate) fn exact(&self, text: &str) -> Result<(), Failure> {
         let mut out = &self.out.term;
         match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
             Ok(()) => Ok(()),
@@ -95,14 +107,14 @@ impl Ui {
             Format::Yaml => self.yaml(value),
             Format::Table | Format::Json => {
                 let text = serde_json::to_string_pretty(value).map_err(|e| unprintable(&e))?;
-                self.data(&format!("{text}\n"))
+                self.exact(&format!("{text}\n"))
             }
         }
     }
 
     /// Writes a value to stdout as YAML.
     pub(crate) fn yaml<T: Serialize>(&self, value: &T) -> Result<(), Failure> {
-        self.data(&serde_saphyr::to_string(value).map_err(|e| unprintable(&e))?)
+        self.exact(&serde_saphyr::to_string(value).map_err(|e| unprintable(&e))?)
     }
 
     /// Writes a line to stderr; with `--quiet`, nothing.
@@ -114,17 +126,28 @@ impl Ui {
 
     /// Writes a line to stderr, with `--quiet` too: a result, a question and what it is about, an error.
     pub(crate) fn insist(&self, line: &str) {
-        terminal::say(line, &mut &self.err.term);
+        self.page(&visible(line));
+    }
+
+    /// Writes lines that were laid out by us to stderr, with `--quiet` too.
+    pub(crate) fn page(&self, lines: &str) {
+        self.say(&Printable::of(lines));
+    }
+
+    fn say(&self, lines: &Printable) {
+        terminal::say(&lines.to_string(), &mut &self.err.term);
     }
 
     /// Writes sentences to stderr as [`insist`](Self::insist) does, broken between words where a terminal would break them anywhere.
     pub(crate) fn prose(&self, text: &str) {
         let width = self.err.term.is_term().then(|| usize::from(self.err.term.size().1));
-        wrap(text, width.unwrap_or(usize::MAX), 2).iter().for_each(|line| self.insist(line));
+        for line in &wrap(text, width.unwrap_or(usize::MAX), 2) {
+            self.insist(line);
+        }
     }
 
     /// Writes what an answer is typed behind.
-    pub(crate) fn prompt(&self, text: &str) {
+    pub(crate) fn prompt(&self, text: &'static str) {
         // Without a terminal nobody is asked.
         let _ = self.err.term.write_str(text).and_then(|()| self.err.term.flush());
     }
@@ -151,9 +174,9 @@ impl Ui {
     pub(crate) fn fail(&self, failure: &Failure) {
         let red = self.on_err(Style::new().red().bold());
         let width = self.err.term.is_term().then(|| usize::from(self.err.term.size().1));
-        let message = wrap(&format!("error: {}", failure.message), width.unwrap_or(usize::MAX), 7).join("\n");
-        self.insist(&message.replacen("error:", &red.apply_to("error:").to_string(), 1));
-        self.insist(&format!("next: {}", failure.next));
+        let message = wrap(&format!("error: {}", scrub(&failure.message)), width.unwrap_or(usize::MAX), 7).join("\n");
+        self.say(&Printable::default().styled("error:", &red).plain(message.trim_start_matches("error:")));
+        self.insist(&format!("next: {}", scrub(&failure.next)));
     }
 
     /// A style that holds on stdout only if that shows colours.

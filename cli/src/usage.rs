@@ -6,6 +6,7 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgMatches, Command};
+use windlass_activities::shell;
 
 use crate::failure::Failure;
 use crate::help;
@@ -242,7 +243,7 @@ fn closest<'a>(word: &str, names: &[&'a str]) -> Option<&'a str> {
 fn typeable<'a>(words: impl Iterator<Item = &'a str>) -> Option<String> {
     let words: Vec<&str> = std::iter::once("windlass").chain(words.skip(1)).collect();
     help::command().try_get_matches_from(&words).ok()?;
-    shlex::try_join(words).ok()
+    Some(shell::join(words))
 }
 
 #[cfg(test)]

@@ -8,6 +8,8 @@ use chrono::{DateTime, Local, NaiveDateTime};
 use regex::{Captures, Regex};
 use windlass_engine::{Effect, Timestamp};
 
+use crate::printable::visible;
+
 /// Reads a duration: `90m`, `4 hours`, `1d12h`.
 pub(crate) use windlass_activities::parse::duration as parse_duration;
 
@@ -19,7 +21,7 @@ pub(crate) trait Lines {
 
 impl Lines for String {
     fn line(&mut self, line: impl AsRef<str>) {
-        self.push_str(line.as_ref());
+        self.push_str(&visible(line.as_ref()));
         self.push('\n');
     }
 }
@@ -121,7 +123,7 @@ pub(crate) fn count(n: usize, thing: &str) -> String {
 /// The text on one line of at most `width` characters.
 pub(crate) fn one_line(text: &str, width: usize) -> String {
     let flat = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    console::truncate_str(&flat, width, "…").into_owned()
+    console::truncate_str(&visible(&flat), width, "…").into_owned()
 }
 
 #[cfg(test)]

@@ -78,5 +78,5 @@ fn a_cluster_on_real_rafts_is_served_and_planned_on() {
         assert!(begun.elapsed() < WHOLE_WITHIN, "{}", planned.whole());
         std::thread::sleep(Duration::from_millis(200));
     };
-    assert!(planned.out.contains("take 127."), "real servers have addresses of loopback: {}", planned.whole());
+    assert!(planned.out.contains("remove 127."), "real servers have addresses of loopback: {}", planned.whole());
 }

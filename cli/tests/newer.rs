@@ -97,10 +97,9 @@ fn arguments(command: &str) -> (Vec<String>, bool) {
         "plan" => (&["eus-update", "--to", "4.18", "--out", "/nowhere/plan.json"], true),
         "rehearse" => (&["eus-update"], true),
         "rbac" => (&["eus-update"], false),
-        "config" | "version" | "help" | "man" => (&["--help"], false),
         "completion" => (&["bash"], false),
-        // It serves until it is told to stop, and has no journal.
-        "sim" => (&["--help"], false),
+        // These have no journal, and `sim` serves until it is told to stop.
+        "config" | "version" | "help" | "man" | "sim" => (&["--help"], false),
         _ => (&[&run], false),
     };
     (words.iter().map(|word| (*word).to_owned()).collect(), reads)

@@ -18,6 +18,7 @@ pub mod mirror;
 pub mod remote;
 mod replay;
 mod retry;
+pub mod secrets;
 mod signature;
 mod state;
 mod time;

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use crate::activity::{Activity, ActivityContext, ActivityError, Effect, Probe};
 use crate::context::WorkflowContext;
 use crate::json::Json;
+use crate::secrets::Scrub;
 
 /// What a workflow returns.
 pub type WorkflowResult<T> = Result<T, WorkflowError>;
@@ -65,6 +66,13 @@ pub(crate) struct AttemptSetting {
     pub(crate) attempt: crate::activity::Attempt,
     pub(crate) clock: Arc<dyn crate::time::Clock>,
     pub(crate) progress: Arc<dyn Fn(String, Option<Json>) + Send + Sync>,
+}
+
+impl AttemptSetting {
+    fn scrubbing(self) -> Self {
+        let report = self.progress;
+        Self { progress: Arc::new(move |text, details| report(text.scrubbed(), details.map(Scrub::scrubbed))), ..self }
+    }
 }
 
 type RunFn = Arc<dyn Fn(&Json, AttemptSetting) -> Result<AttemptFuture, serde_json::Error> + Send + Sync>;
@@ -130,6 +138,19 @@ impl Registry {
             A::NAME.as_str(),
             ActivityEntry { run, probe, requests, assumed: assumed::<A>, check_output: check_output::<A> },
         );
+        self
+    }
+
+    /// [Scrubs](crate::secrets::scrub) everything that the activities added so far report: results, errors, evidence and progress.
+    ///
+    /// Workflows get the scrubbed results, too, so that a replay agrees. Add an activity afterwards if its result must stay exact.
+    #[must_use]
+    pub fn scrubbing(mut self) -> Self {
+        for entry in self.activities.values_mut() {
+            let (run, probe) = (entry.run.clone(), entry.probe.clone());
+            entry.run = Arc::new(move |input, setting| Ok(run(input, setting.scrubbing())?.map(Scrub::scrubbed).boxed()));
+            entry.probe = Arc::new(move |input, setting| Ok(probe(input, setting.scrubbing())?.map(Scrub::scrubbed).boxed()));
+        }
         self
     }
 

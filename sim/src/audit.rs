@@ -1,6 +1,6 @@
 //! What clients did: every write in full, reads as counts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -40,6 +40,19 @@ pub struct ReadKey {
     pub unpaged: bool,
 }
 
+/// A request as RBAC judges it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Access {
+    /// `get`, `patch`.
+    pub verb: String,
+    /// `plural[.group][/subresource]`.
+    pub resource: String,
+    /// None for the whole cluster.
+    pub namespace: Option<String>,
+    /// The name in the path; none for lists and new objects.
+    pub name: Option<String>,
+}
+
 /// The record of what clients did; clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct Audit(Arc<Mutex<Inner>>);
@@ -48,6 +61,7 @@ pub struct Audit(Arc<Mutex<Inner>>);
 struct Inner {
     records: Vec<AuditRecord>,
     reads: BTreeMap<ReadKey, u64>,
+    accesses: BTreeSet<Access>,
     read: watch::Sender<u64>,
     written: watch::Sender<u64>,
     file: Option<File>,
@@ -59,6 +73,15 @@ impl Audit {
     /// All writes so far, oldest first.
     pub fn records(&self) -> Vec<AuditRecord> {
         self.lock().records.clone()
+    }
+
+    /// Everything that clients needed a permission for.
+    pub fn accesses(&self) -> BTreeSet<Access> {
+        self.lock().accesses.clone()
+    }
+
+    pub(crate) fn accessed(&self, access: Access) {
+        self.lock().accesses.insert(access);
     }
 
     /// How often each thing was read.

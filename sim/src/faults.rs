@@ -188,6 +188,11 @@ impl Faults {
         self.lock().faults.iter().any(|(f, _)| hit(f))
     }
 
+    /// Whether any rule takes a permission away.
+    pub(crate) fn forbids_any(&self) -> bool {
+        self.lock().faults.iter().any(|(fault, _)| fault.effect == Effect::Forbidden)
+    }
+
     /// When the next outage begins that breaks every open connection.
     pub(crate) fn next_outage(&self) -> Option<DateTime<Utc>> {
         let now = self.seconds();

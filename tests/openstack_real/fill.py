@@ -179,7 +179,7 @@ def migrate(home, command, credential, auth_url):
         # JSON is YAML.
         json.dump({"clouds": {"real": {"auth_type": "v3applicationcredential", "region_name": "RegionOne", "auth": login}}}, file)
     words = [command, "--kubeconfig", f"{home}/sim/kubeconfig", "--journal", f"{home}/journal", "start", "kuryr-to-ovn", "--os-cloud", "real", "--yes"]
-    env = {**os.environ, "OS_CLIENT_CONFIG_FILE": f"{home}/clouds.yaml"}
+    env = {**os.environ, "OS_CLIENT_CONFIG_FILE": f"{home}/clouds.yaml", "WINDLASS_ALLOW_HTTP": "127.0.0.1"}
     with open(f"{home}/windlass.log", "w", encoding="utf-8") as log:
         try:
             return subprocess.run(words, stdout=log, stderr=log, stdin=subprocess.DEVNULL, env=env, timeout=LIMIT, check=False).returncode

@@ -17,8 +17,9 @@ async fn rejected_at(stage: &Stage, input: &Value, approvals: &[&str], gate: &st
     assert_eq!(stage.ending(), Ending::AtGates(gates(&[gate])));
     stage.tell(What::Reject { gate: gate.to_owned() }).expect("the journal works").expect("the gate is open");
     stage.resume(None).await.expect("the stage works");
-    let Ending::Failed(error) = stage.ending() else { panic!("{:?}", stage.ending()) };
-    error
+    let ending = stage.ending();
+    let failed = if let Ending::Failed(error) = ending { Ok(error) } else { Err(ending) };
+    failed.expect("a rejected run fails")
 }
 
 /// Drives the run that continues to its end.

@@ -46,7 +46,8 @@ impl Rig {
         let connection = Connection { kubeconfig: Some(server.kubeconfig().to_owned()), context: None };
         let cluster = Arc::new(Cluster::connect(&connection).await.expect("the cluster is there"));
         let rig = Self { folder, server, cluster, _sim: sim };
-        std::fs::write(rig.path("token"), TOKEN).expect("a file can be written");
+        // As `oc whoami -t > token` writes it.
+        std::fs::write(rig.path("token"), format!("{TOKEN}\n")).expect("a file can be written");
         std::fs::write(rig.path("wrong"), "stale").expect("a file can be written");
         std::fs::write(rig.path("ca.pem"), certificate(rig.server.kubeconfig())).expect("a file can be written");
         rig
@@ -108,8 +109,13 @@ async fn each_probe_that_is_not_well_is_named() {
         Rig::new(json!([{"name": "ShopDown", "severity": "critical", "namespace": "shop", "summary": "nobody can buy"}])).await;
     let url = |path: &str| format!("https://{}{path}", rig.server.address());
     // Who has no token is told so, and that is an answer.
-    let http =
-        |ca_file| HttpProbe { url: url("/readyz"), expect_status: 401, contains: Some("Unauthorized".to_owned()), ca_file };
+    let http = |ca_file| HttpProbe {
+        url: url("/readyz"),
+        url_file: None,
+        expect_status: 401,
+        contains: Some("Unauthorized".to_owned()),
+        ca_file,
+    };
     let well = HealthProbes { http: vec![http(Some(rig.path("ca.pem")))], ..HealthProbes::default() };
     assert_eq!(rig.ask(well).await, Ok(format!("http {}: answered 401", url("/readyz"))));
     let http = vec![http(None)];
@@ -121,6 +127,6 @@ async fn each_probe_that_is_not_well_is_named() {
     assert!(message.starts_with("alerts: ShopDown has been firing since "), "{message}");
     // An address that nobody vouches for does not answer, as far as a probe is concerned.
     assert!(message.contains("/readyz: does not answer: ") && message.contains("certificate"), "{message}");
-    assert!(message.ends_with("; command false: ended with exit status: 1"), "{message}");
+    assert!(message.ends_with("; command false: ended with exit status: 1 (run it by hand to see why)"), "{message}");
     assert!(!message.contains("command true"), "{message}");
 }

@@ -1,24 +1,39 @@
-//! The printed permissions are enough: nothing that a run or a snapshot asks a cluster for is missing from them.
+//! The printed roles and the requests of whole runs, compared both ways: nothing is missing, and nothing is granted without a use.
 
 use std::collections::BTreeSet;
 use std::process::Command;
 
 use serde_json::{Value, json};
+use windlass_sim::audit::Access;
 use windlass_sim::kube_ovn::KubeOvnShape;
 use windlass_sim::shape::NetworkPlugin;
-use windlass_sim::{Audit, ClusterShape, Scenario, Sim, SimClock};
+use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_tests::migration::{by_openstack, to_ovn};
 use windlass_tests::{Ending, Stage, windlass};
 
-/// `verb resource[.group][/part]` of everything that the printed roles allow.
-fn granted(workflow: &str) -> BTreeSet<String> {
-    let said = Command::new(windlass()).args(["rbac", workflow, "-o", "json"]).output().expect("the command runs");
-    let roles: Value = serde_json::from_slice(&said.stdout).expect("JSON");
+/// What these runs don't use, by how its description begins, and when it is needed.
+const NEEDED_ELSEWHERE: &[(&str, &str)] = &[("get pods/exec", "a real server judges a WebSocket by its method, GET")];
+
+fn roles(args: &str) -> Vec<Value> {
+    let said = Command::new(windlass()).args(["rbac", "-o", "json"]).args(args.split(' ')).output().expect("the command runs");
+    serde_json::from_slice(&said.stdout).expect("JSON")
+}
+
+/// Each verb on each object of the printed roles; no namespace or name stands for all.
+fn granted(args: &str) -> BTreeSet<Access> {
+    let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
+    let owned = |value: &Value| value.as_str().map(str::to_owned);
     let mut all = BTreeSet::new();
-    for rule in roles.as_array().expect("roles").iter().flat_map(|role| role["rules"].as_array().cloned().unwrap_or_default()) {
-        let (group, resource) = (text(&rule["apiGroups"][0]), text(&rule["resources"][0]));
-        for verb in rule["verbs"].as_array().into_iter().flatten() {
-            all.insert(format!("{} {}", text(verb), named(group, resource)));
+    for role in roles(args) {
+        for rule in items(&role["rules"]) {
+            for name in items(rule.get("resourceNames").unwrap_or(&json!([null]))) {
+                all.extend(items(&rule["verbs"]).iter().map(|verb| Access {
+                    verb: text(verb).to_owned(),
+                    resource: qualified(text(&rule["apiGroups"][0]), text(&rule["resources"][0])),
+                    namespace: owned(&role["metadata"]["namespace"]),
+                    name: owned(&name),
+                }));
+            }
         }
     }
     all
@@ -28,43 +43,51 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-fn named(group: &str, resource: &str) -> String {
+fn qualified(group: &str, resource: &str) -> String {
     let (plural, part) = resource.split_once('/').map_or((resource, String::new()), |(p, part)| (p, format!("/{part}")));
     if group.is_empty() { resource.to_owned() } else { format!("{plural}.{group}{part}") }
 }
 
-/// The same of everything that was asked of the cluster. Reviews of one's own login, and what is no resource, need no role.
-fn asked(audit: &Audit) -> BTreeSet<String> {
-    let reads = audit.reads().into_keys().filter(|read| !read.resource.starts_with('/'));
-    let reads = reads.map(|read| format!("{} {}", read.verb, read.resource));
-    let writes = audit.records().into_iter().filter(|record| !record.path.contains("/selfsubject"));
-    reads.chain(writes.map(|record| format!("{} {}", record.verb, resource_of(&record.path)))).collect()
+/// upstream: resource-names
+fn allows(grant: &Access, request: &Access) -> bool {
+    (&grant.verb, &grant.resource) == (&request.verb, &request.resource)
+        && (grant.namespace.is_none() || grant.namespace == request.namespace)
+        && (grant.name.is_none() || grant.name == request.name)
 }
 
-fn resource_of(path: &str) -> String {
-    let parts: Vec<&str> = path.split('?').next().unwrap_or_default().trim_matches('/').split('/').collect();
-    let (group, rest) = if parts[0] == "api" { ("", &parts[2..]) } else { (parts[1], &parts[3..]) };
-    let rest = if rest[0] == "namespaces" && rest.len() > 2 { &rest[2..] } else { rest };
-    let part = rest.get(2).map(|part| format!("/{part}")).unwrap_or_default();
-    named(group, &format!("{}{part}", rest[0]))
+fn describe(access: &Access) -> String {
+    let [namespace, name] = [&access.namespace, &access.name].map(|part| part.as_deref().unwrap_or("*"));
+    format!("{} {} {namespace}/{name}", access.verb, access.resource)
 }
 
-async fn check(workflow: &'static str, input: Value, approvals: &[&str], writes: &[&str]) {
-    let shape = ClusterShape::default().with_pools("worker=8,infra=2").expect("a shape");
-    check_on(shape, workflow, input, approvals, writes).await;
+/// Kinds whose objects have names that are known before the cluster is.
+const WELL_KNOWN: [&str; 6] = ["secrets", "configmaps", "namespaces", "leases", "clusterversions", "networks"];
+
+fn compare(args: &str, used: &BTreeSet<Access>) {
+    let granted = granted(args);
+    let missing = used.iter().filter(|request| !granted.iter().any(|grant| allows(grant, request)));
+    let mut faults: Vec<String> = missing.map(|request| format!("missing: {}", describe(request))).collect();
+    for grant in &granted {
+        let described = describe(grant);
+        let is_excused = NEEDED_ELSEWHERE.iter().any(|(beginning, _)| described.starts_with(beginning));
+        if !is_excused && !used.iter().any(|request| allows(grant, request)) {
+            faults.push(format!("unused: {described}"));
+        }
+        let is_well_known = WELL_KNOWN.iter().any(|kind| grant.resource.split('.').next() == Some(kind));
+        if is_well_known && grant.name.is_none() && ["get", "patch", "delete"].contains(&grant.verb.as_str()) {
+            faults.push(format!("without a name: {described}"));
+        }
+    }
+    assert!(faults.is_empty(), "windlass rbac {args}\n{}", faults.join("\n"));
 }
 
-async fn check_on(shape: ClusterShape, workflow: &'static str, input: Value, approvals: &[&str], writes: &[&str]) {
+/// What a whole run asks of its cluster.
+async fn used(shape: ClusterShape, workflow: &'static str, input: Value, approvals: &[&str]) -> BTreeSet<Access> {
     let stage = Stage::new(workflow, shape, Scenario::calm());
     let approvals: Vec<String> = approvals.iter().map(|gate| (*gate).to_owned()).collect();
     stage.start(&input, &approvals, None, None).await.expect("the stage works");
     assert_eq!(stage.ending(), Ending::Completed, "{workflow}");
-    let (asked, granted) = (asked(stage.sim.audit()), granted(workflow));
-    let missing: Vec<&String> = asked.difference(&granted).collect();
-    assert!(missing.is_empty(), "{workflow} lacks {missing:?}");
-    for write in writes {
-        assert!(asked.contains(*write), "{workflow} should have come to {write}: {asked:?}");
-    }
+    stage.sim.audit().accesses()
 }
 
 fn terms() -> Value {
@@ -77,69 +100,96 @@ fn terms() -> Value {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_permissions_of_an_eus_update_are_enough() {
-    let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": terms()});
-    let approvals = ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker", "release-pool-workerpool-first"];
-    let pools = "machineconfigpools.machineconfiguration.openshift.io";
-    let writes = [format!("create {pools}"), format!("delete {pools}"), "patch nodes".to_owned(), "patch configmaps".to_owned()];
-    check("eus-update", input, &approvals, &writes.each_ref().map(String::as_str)).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_permissions_of_a_cluster_update_are_enough() {
-    let input = json!({"wanted": "newest", "pause_days": 14, "terms": terms()});
-    let approvals = ["ack-hop-1", "release-pool-infra", "release-pool-worker", "release-pool-workerpool-first"];
-    check("cluster-update", input, &approvals, &["patch clusterversions.config.openshift.io"]).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_permissions_of_an_exchange_of_members_are_enough() {
-    for version in ["1.11.0", "1.13.2"] {
-        let kube_ovn = KubeOvnShape { version: version.to_owned(), ..KubeOvnShape::default() };
-        let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
-        let input = json!({"node": "control-plane-2", "with": "worker-0"});
-        let writes =
-            ["create pods/exec", "create pods", "delete pods", "patch deployments.apps", "patch daemonsets.apps", "patch nodes"];
-        check_on(shape, "ovn-central-replace", input, &["kick-control-plane-2"], &writes).await;
+async fn the_roles_of_updates_are_what_they_use() {
+    let eus = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": terms()});
+    let patch = json!({"wanted": "newest", "pause_days": 14, "terms": terms()});
+    let gates = ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker", "release-pool-workerpool-first"];
+    let shape = || ClusterShape::default().with_pools("worker=8,infra=2").expect("a shape");
+    for (workflow, mut input) in [("eus-update", eus), ("cluster-update", patch)] {
+        compare(&format!("{workflow} --with canary,secrets"), &used(shape(), workflow, input.clone(), &gates).await);
+        input["terms"]["canary"] = Value::Null;
+        compare(&format!("{workflow} --with secrets"), &used(shape(), workflow, input, &gates).await);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_permissions_of_the_networks_migrations_are_enough() {
-    for (workflow, network) in [("sdn-to-ovn", NetworkPlugin::Sdn), ("ovn-to-sdn", NetworkPlugin::Ovn)] {
-        let shape = ClusterShape { network, egress: true, ..ClusterShape::default() };
-        let networks = ["patch networks.config.openshift.io", "patch networks.operator.openshift.io"];
-        let writes = [&networks[..], &["create pods/exec", "delete namespaces"]].concat();
-        check_on(shape, workflow, json!({}), &["prepare-nodes", "switch-network"], &writes).await;
+async fn the_roles_of_changes_of_members_are_what_they_use() {
+    for (workflow, input) in [
+        ("ovn-central-replace", json!({"node": "control-plane-2", "with": "worker-0"})),
+        ("ovn-central-remove", json!({"node": "control-plane-2"})),
+        ("ovn-central-add", json!({"node": "worker-0"})),
+    ] {
+        let mut all = BTreeSet::new();
+        for version in ["1.11.0", "1.13.2"] {
+            let kube_ovn = KubeOvnShape { version: version.to_owned(), ..KubeOvnShape::default() };
+            let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
+            all.extend(used(shape, workflow, input.clone(), &["kick-control-plane-2"]).await);
+        }
+        compare(workflow, &all);
     }
+}
+
+const MIGRATION_GATES: [&str; 4] = ["adopt", "prepare-nodes", "switch-network", "clean-up-kuryr"];
+
+#[tokio::test(start_paused = true)]
+async fn the_roles_of_migrations_are_what_they_use() {
+    let on = |network| ClusterShape { network, egress: true, ..ClusterShape::default() };
+    let mut all = used(on(NetworkPlugin::Sdn), "sdn-to-ovn", json!({}), &MIGRATION_GATES).await;
+    compare("sdn-to-ovn", &all);
+    // One that is done already, and is looked at as one that was started by hand.
+    all.extend(used(ClusterShape::default(), "sdn-to-ovn", json!({"adopt": true}), &MIGRATION_GATES).await);
+    compare("sdn-to-ovn --with adopt-procedure", &all);
+    compare("ovn-to-sdn", &used(on(NetworkPlugin::Ovn), "ovn-to-sdn", json!({}), &MIGRATION_GATES).await);
     let proof = by_openstack(to_ovn());
-    check_on(proof.shape, "sdn-to-ovn", proof.input, &["prepare-nodes", "switch-network"], &["delete namespaces"]).await;
-    // One that is done already, and is looked at as one that was begun by hand.
-    check_on(ClusterShape::default(), "sdn-to-ovn", json!({"adopt": true}), &["adopt"], &[]).await;
+    compare("sdn-to-ovn --with openstack", &used(proof.shape, "sdn-to-ovn", proof.input, &MIGRATION_GATES).await);
+    let by_ssh = json!({"reboot_by": {"ssh": {"user": "core"}}});
+    compare("sdn-to-ovn --with ssh", &used(on(NetworkPlugin::Sdn), "sdn-to-ovn", by_ssh, &MIGRATION_GATES).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_permissions_of_a_migration_from_kuryr_are_enough() {
+async fn the_roles_of_a_migration_from_kuryr_are_what_it_uses() {
     let mut shape = ClusterShape::default();
     shape.suit_kuryr();
-    let writes = ["patch networks.config.openshift.io", "patch pods", "patch services", "patch kuryrnetworks.openstack.org"];
-    let gates = ["prepare-nodes", "switch-network", "clean-up-kuryr"];
-    check_on(shape, "kuryr-to-ovn", json!({"cloud": "openstack"}), &gates, &writes).await;
+    compare("kuryr-to-ovn", &used(shape, "kuryr-to-ovn", json!({"cloud": "openstack"}), &MIGRATION_GATES).await);
+}
+
+/// What the real command asks of a served cluster, its plan and its lease included.
+async fn used_by_command(args: &str) -> BTreeSet<Access> {
+    let sim =
+        Sim::start(ClusterShape::default(), Scenario::calm(), SimClock::new(chrono::Utc::now(), 1500.0)).expect("a cluster");
+    let home = tempfile::tempdir().expect("a folder");
+    let server = windlass_tests::serve(&sim, &home.path().join("sim")).await;
+    let mut command = tokio::process::Command::new(windlass());
+    command.args(args.split(' ')).env_clear().env("KUBECONFIG", server.kubeconfig()).env("HOME", home.path());
+    let said = command.output().await.expect("it runs");
+    assert!(said.status.success(), "{}", String::from_utf8_lossy(&said.stderr));
+    let mut used = sim.audit().accesses();
+    // The namespace of the lease comes with the roles.
+    used.retain(|access| describe(access) != "create namespaces */*");
+    used
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_permissions_of_a_snapshot_are_enough_and_only_read() {
-    let sim = Sim::start(ClusterShape::default(), Scenario::calm(), SimClock::new(chrono::Utc::now(), 1.0)).expect("a cluster");
-    let home = tempfile::tempdir().expect("a folder");
-    let server = sim.serve(&home.path().join("sim"), 0).await.expect("loopback can be listened on");
-    let mut command = Command::new(windlass());
-    command.args(["snapshot", "--kubeconfig"]).arg(server.kubeconfig()).env("HOME", home.path());
-    let said = tokio::task::spawn_blocking(move || command.output()).await.expect("it ends").expect("it runs");
-    assert!(said.status.success(), "{}", String::from_utf8_lossy(&said.stderr));
-    let (asked, granted) = (asked(sim.audit()), granted("snapshot"));
-    let missing: Vec<&String> = asked.difference(&granted).collect();
-    assert!(missing.is_empty() && asked.len() > 10, "{missing:?} of {asked:?}");
-    assert!(granted.iter().all(|one| one.starts_with("get ") || one.starts_with("list ")), "{granted:?}");
+async fn the_roles_of_commands_are_what_they_use() {
+    compare("snapshot --with secrets", &used_by_command("snapshot").await);
+    assert!(granted("snapshot").iter().all(|one| one.verb == "get" || one.verb == "list"));
+    let used = used_by_command("start cluster-update --to latest --yes").await;
+    compare("cluster-update --with secrets", &used);
+    assert!(granted("cluster-update").iter().filter(|one| one.resource.starts_with("leases")).all(|one| used.contains(one)));
+}
+
+/// Catches: applying the roles of one workflow takes rights from a run of another; Secrets are granted unasked.
+#[test]
+fn workflows_share_no_role_and_secrets_have_their_own() {
+    let mut names = BTreeSet::new();
+    for workflow in windlass_workflows::CATALOGUE.iter().map(|known| known.0).chain(["snapshot"]) {
+        assert!(granted(workflow).iter().all(|one| one.resource != "secrets"), "{workflow}");
+        for role in roles(&format!("{workflow} --with canary,secrets")).iter().filter(|object| object["kind"] != "Namespace") {
+            let name = text(&role["metadata"]["name"]);
+            assert!(names.insert(format!("{}/{name}", role["metadata"]["namespace"])), "{role}");
+            assert_eq!(role["rules"].to_string().contains("\"secrets\""), name.ends_with("-secrets"), "{role}");
+        }
+    }
 }
 
 /// Catches: a role is left without its binding, or the output without bindings changes.

@@ -154,7 +154,7 @@ async fn every_host_that_lets_nobody_in_is_named_before_anything_changes() -> Re
     let found = scene.logins().await?;
     let says = |boot: &Boot, what: &str| found.iter().any(|line| line.starts_with(boot.node.as_str()) && line.contains(what));
     assert!(says(&scene.boots[0], "can't be rebooted over ssh as core: sudo: a password is required"), "{found:?}");
-    assert!(says(&scene.boots[4], "can't be rebooted over ssh as core: Permission denied (publickey"), "{found:?}");
+    assert!(says(&scene.boots[4], "can't be rebooted over ssh as core: Permission denied"), "{found:?}");
     assert_eq!(found.len(), 2);
     let refused = scene.arm(&scene.boots[4]).await.unwrap_err();
     assert!(refused.message.contains("must log in without a prompt"), "{refused}");

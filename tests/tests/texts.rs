@@ -64,7 +64,7 @@ fn sources_in(folder: &Path) -> Vec<PathBuf> {
         .flat_map(|path| match path.file_name().and_then(|name| name.to_str()) {
             Some("tests" | "tests.rs" | "testing.rs" | "fixtures.rs") => Vec::new(),
             Some(_) if path.is_dir() => sources_in(&path),
-            Some(name) if name.ends_with(".rs") => vec![path],
+            Some(_) if path.extension().is_some_and(|extension| extension == "rs") => vec![path],
             Some(_) | None => Vec::new(),
         })
         .collect()

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::graph::UNREAD;
 use windlass_activities::preflight::Preflight;
 use windlass_activities::release::{Hop, Minor, Release};
+use windlass_activities::shell::quote;
 use windlass_activities::target::{CheckDisconnected, ResolveTarget, Target, Wanted};
 use windlass_activities::{Channel, PoolName};
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
@@ -111,6 +112,6 @@ fn again(release: &Release) -> String {
     if release.is_named() {
         format!("windlass start cluster-update --to {}", release.version)
     } else {
-        format!("windlass start cluster-update --to-image {}", release.image)
+        format!("windlass start cluster-update --to-image {}", quote(&release.image))
     }
 }

@@ -8,6 +8,7 @@ use windlass_activities::credentials::{
     ExtractRequests, ReadCredentials, RunCcoctl, SetUpgradeableTo,
 };
 use windlass_activities::release::Release;
+use windlass_activities::shell::{join, quote};
 use windlass_engine::{Gate, WorkflowContext, WorkflowResult};
 
 use crate::limits::WAIT_RETRIES;
@@ -153,20 +154,21 @@ impl Work<'_> {
     }
 
     fn commands(&self) -> Vec<String> {
-        let cloud = cloud_of(self.state);
+        let cloud = quote(cloud_of(self.state));
         let (requests, output) = match self.folders {
             Some(folders) => (folders.requests.as_str(), folders.output.as_str()),
             None => ("REQUESTS", "OUTPUT"),
         };
+        let (requests, output) = (quote(requests), quote(output));
         let mut commands = Vec::new();
         if self.found.requests.is_none() {
-            let image = &self.release.image;
+            let image = quote(&self.release.image);
             commands.push(format!("oc adm release extract --credentials-requests --cloud={cloud} --to={requests} {image}"));
         }
         if self.state.ccoctl && !(self.found.requests.is_some() && self.found.without_file.is_empty()) {
             let arguments = match self.spec.ccoctl_arguments.as_slice() {
                 [] => usual_arguments(&cloud).to_owned(),
-                given => given.join(" "),
+                given => join(given),
             };
             commands.push(format!("ccoctl {arguments} --credentials-requests-dir={requests} --output-dir={output}"));
         } else if !self.state.ccoctl {
@@ -175,7 +177,7 @@ impl Work<'_> {
                  {output}/manifests"
             ));
         }
-        for namespace in self.namespaces() {
+        for namespace in self.namespaces().into_iter().map(quote) {
             commands.push(format!("oc create namespace {namespace}   (if it does not exist yet)"));
         }
         commands.push(format!("ls {output}/manifests/*-credentials.yaml | xargs -I{{}} oc apply -f {{}}"));

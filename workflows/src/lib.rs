@@ -11,6 +11,7 @@ pub mod eus_update;
 pub mod foresight;
 pub mod kuryr_to_ovn;
 mod limits;
+pub mod local;
 pub mod network_migration;
 pub mod outline;
 pub mod ovn_central;
@@ -77,6 +78,7 @@ pub const CATALOGUE: &[(&str, u32, &str)] = &[
 /// Registers every workflow and the activities they use, which work on `cluster`.
 pub fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
     windlass_activities::register(registry, cluster)
+        .scrubbing()
         .workflow(CANARY_DRILL, 1, canary::canary_drill)
         .workflow(CLUSTER_UPDATE, 1, cluster_update::cluster_update)
         .workflow(EUS_UPDATE, 2, eus_update::eus_update)

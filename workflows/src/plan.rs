@@ -29,6 +29,9 @@ pub struct Plan {
     /// What is changed for the time of the run and given back on every ending, with the way to do it by hand.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restores: Vec<String>,
+    /// What the run does on the machine that drives it. It follows from the input, so the digest covers it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub local: Vec<String>,
     /// What stops the run from being started; empty if nothing does.
     pub blockers: Vec<String>,
     /// What a person should know; it stops nothing.

@@ -127,6 +127,11 @@ impl PlanFile {
         Ok(file)
     }
 
+    /// The public key that it is signed with.
+    pub fn signer(&self) -> Option<&str> {
+        self.signature.as_ref().map(|signature| signature.key.as_str())
+    }
+
     fn check_signature(&self, trusted: &[String]) -> Result<(), PlanFileError> {
         let Some(Signature { key, value }) = &self.signature else { return Err(PlanFileError::Unsigned) };
         let text = self.signed_text().map_err(|e| PlanFileError::Foreign(e.to_string()))?;

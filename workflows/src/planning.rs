@@ -17,6 +17,7 @@ use windlass_engine::foresee::{Asked, Deed};
 use windlass_engine::{Activity as _, Effect, Json, Registry, WorkflowError};
 
 use crate::foresight::{Draft, LATER};
+use crate::local::LocalUse;
 use crate::plan::{PlacedStep, Plan, PlannedStep};
 use crate::planned_waits::{long_pause, wait_for_window};
 
@@ -83,6 +84,7 @@ pub fn plan(found: &Findings<'_>) -> Plan {
         calendar: found.calendar.cloned(),
         placements: placements(found),
         restores: restores(found),
+        local: LocalUse::of(found.workflow, found.input).lines(),
         blockers,
         warnings,
         reckoned_from: reckoned_from(found),

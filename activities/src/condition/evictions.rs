@@ -9,6 +9,7 @@ use windlass_engine::Timestamp;
 
 use super::{Concern, Reason};
 use crate::ids::NodeName;
+use crate::shell::quote;
 use crate::views::{Budget, Pod, View};
 
 /// A drain that lasts longer is reported as slow even if nothing is found that blocks it: most end within two to four minutes.
@@ -59,7 +60,7 @@ impl HeldPods {
     fn reason(&self, subject: String, verb: &str) -> Reason {
         let namespace = self.budgets.first().and_then(|budget| budget.split_once('/')).map_or("", |(namespace, _)| namespace);
         Reason::waiting(subject, format!("{verb} not drain: {self}"))
-            .look(format!("oc -n {namespace} get pdb,pods -o wide"))
+            .look(format!("oc -n {} get pdb,pods -o wide", quote(namespace)))
             .remedy(self.remedy.clone())
     }
 }
@@ -135,7 +136,7 @@ fn described(budgets: &[&Budget]) -> (String, String) {
     }
     let status = &budget.status;
     let state = format!("{} healthy, {} required", status.current_healthy, status.desired_healthy);
-    let relax = format!("relax the PDB (oc -n {} edit pdb {})", budget.namespace_name(), budget.name());
+    let relax = format!("relax the PDB (oc -n {} edit pdb {})", quote(budget.namespace_name()), quote(budget.name()));
     let remedy = if budget.blocks_for_ever() {
         format!("{relax}, or add a replica that can run on another node: as it is, the PDB never allows an eviction")
     } else {
@@ -160,7 +161,11 @@ fn stuck(subject: String, left: &[&Pod], now: Timestamp) -> Option<Reason> {
     let (is, minutes) = (if pods.len() == 1 { "is" } else { "are" }, STUCK.as_secs() / 60);
     let what =
         format!("does not drain: {} {is} still terminating, {minutes} min or more past the grace period", named("pod", &pods));
-    let reason = Reason::waiting(subject, what).look(format!("oc -n {} describe pod {}", first.namespace_name(), first.name()));
+    let reason = Reason::waiting(subject, what).look(format!(
+        "oc -n {} describe pod {}",
+        quote(first.namespace_name()),
+        quote(first.name())
+    ));
     Some(reason.remedy("find out what keeps the pod: a finalizer, a volume that doesn't unmount, or the node's kubelet"))
 }
 

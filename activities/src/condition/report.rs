@@ -5,6 +5,7 @@ use windlass_engine::Timestamp;
 
 use super::nodes::not_ready;
 use super::{Concern, Reason};
+use crate::shell::quote;
 use crate::snapshot::Snapshot;
 use crate::views::{MachineConfigPool, Node, View as _};
 
@@ -138,10 +139,10 @@ fn usual_look(subject: &str) -> Option<String> {
     let (kind, name) = subject.split_once(' ')?;
     Some(match (kind, name) {
         ("the", "update" | "list of updates") => "oc adm upgrade".to_owned(),
-        ("node", name) => format!("oc describe node {name}"),
-        ("pool", name) => format!("oc describe mcp {name}"),
-        ("operator", name) => format!("oc describe co {name}"),
-        ("machine", name) => format!("oc -n openshift-machine-api get machine {name} -o wide"),
+        ("node", name) => format!("oc describe node {}", quote(name)),
+        ("pool", name) => format!("oc describe mcp {}", quote(name)),
+        ("operator", name) => format!("oc describe co {}", quote(name)),
+        ("machine", name) => format!("oc -n openshift-machine-api get machine {} -o wide", quote(name)),
         _ => return None,
     })
 }

@@ -102,18 +102,19 @@ mod tests {
     use super::*;
 
     /// upstream: `no-plain-updates-is-null`
+    fn check(edit: &dyn Fn(&mut ClusterVersion), expect: &str) {
+        let mut snapshot = healthy();
+        version(&mut snapshot, |version| {
+            version.spec.channel = "eus-4.18".to_owned();
+            version.status.available_updates = Some(vec![offer("4.17.9", &["eus-4.18", "stable-4.17"])]);
+            edit(version);
+        });
+        let verdict = updates_retrieved(&snapshot, &"eus-4.18".into(), Some(&release("4.17.9")), &["Known".to_owned()]);
+        assert_eq!(verdict.to_string(), expect);
+    }
+
     #[test]
     fn the_list_must_be_the_channels_and_have_the_release() {
-        let check = |edit: &dyn Fn(&mut ClusterVersion), expect: &str| {
-            let mut snapshot = healthy();
-            version(&mut snapshot, |version| {
-                version.spec.channel = "eus-4.18".to_owned();
-                version.status.available_updates = Some(vec![offer("4.17.9", &["eus-4.18", "stable-4.17"])]);
-                edit(version);
-            });
-            let verdict = updates_retrieved(&snapshot, &"eus-4.18".into(), Some(&release("4.17.9")), &["Known".to_owned()]);
-            assert_eq!(verdict.to_string(), expect);
-        };
         check(&|_| {}, "eus-4.18 offers 4.17.9");
         check(
             &|version| version.spec.channel = "fast-4.17".to_owned(),

@@ -91,6 +91,10 @@ impl Access {
         self.identity.is_none() && self.login.token().await.is_ok_and(|token| token.is_some_and(is_oauth))
     }
 
+    pub(super) fn verifies_server(&self) -> bool {
+        self.config.cluster_url.scheme_str() == Some("https") && !self.config.accept_invalid_certs
+    }
+
     /// The server's address.
     pub(super) fn server(&self) -> String {
         self.config.cluster_url.to_string().trim_end_matches('/').to_owned()

@@ -58,7 +58,7 @@ impl Refusals {
 
     pub(crate) fn note_granted(&self, call: &Call) {
         let mut known = self.known();
-        let permission = call.permission();
+        let permission = key(call);
         known.refused.remove(&permission);
         known.granted.insert(permission);
     }
@@ -66,13 +66,18 @@ impl Refusals {
     /// Whether a refusal is to be believed.
     fn is_final(&self, call: &Call, ready: bool, now: Timestamp) -> bool {
         let mut known = self.known();
-        let permission = call.permission();
+        let permission = key(call);
         let had_it = known.granted.contains(&permission);
         let first = *known.refused.entry(permission).or_insert(now);
         let since = known.away.map_or(first, |away| away.max(first));
         let was_away = known.away.is_some_and(|away| now.since(away) < SETTLES_WITHIN);
         now.since(since) >= SETTLES_WITHIN || !(was_away || had_it || !ready)
     }
+}
+
+/// Roles name objects: that one could be read says nothing of the next.
+fn key(call: &Call) -> String {
+    format!("{} {}", call.permission(), call.name.as_deref().unwrap_or_default())
 }
 
 impl Link {

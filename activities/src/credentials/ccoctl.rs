@@ -47,7 +47,7 @@ impl Activity for RunCcoctl {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("ccoctl {}", self.whole().join(" "))]
+        vec![format!("ccoctl {}", crate::shell::join(self.whole()))]
     }
 
     fn assumed(&self) -> Option<CcoctlRan> {

@@ -47,7 +47,7 @@ impl Activity for ExtractRequests {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("oc {}", self.arguments().join(" "))]
+        vec![format!("oc {}", crate::shell::join(self.arguments()))]
     }
 
     fn assumed(&self) -> Option<RequestsExtracted> {

@@ -15,8 +15,8 @@ pub use annotation::{AwaitCredentialsUpgradeable, CredentialsUpgradeable, SetUpg
 pub use ccoctl::{CcoctlRan, RunCcoctl};
 pub use extract::{ExtractRequests, RequestsExtracted};
 pub use files::{CheckCredentialFiles, CredentialFiles};
-pub(crate) use state::OPERATOR;
 pub use state::{CredentialsMode, CredentialsState, ReadCredentials};
+pub(crate) use state::{OPERATOR, ROOT};
 
 use std::sync::Arc;
 

@@ -16,7 +16,7 @@ use crate::views::{
 /// The operator that hands out credentials.
 pub(crate) const OPERATOR: &str = "cloud-credential";
 /// Where a cloud's administrator credentials are kept, by platform.
-const ROOT: [(&str, &str); 7] = [
+pub(crate) const ROOT: [(&str, &str); 7] = [
     ("AWS", "aws-creds"),
     ("Azure", "azure-credentials"),
     ("GCP", "gcp-credentials"),

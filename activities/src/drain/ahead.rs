@@ -49,7 +49,7 @@ impl Activity for CheckDrains {
         let pods: Vec<Pod> = cx.world().list(&Query::default()).await?;
         let budgets: Vec<Budget> = cx.world().list(&Query::default()).await?;
         let is_inside = |node: &&Node| membership(node, pools.iter()).is_some_and(|pool| pool.name() == self.pool.as_str());
-        let inside: Vec<&str> = nodes.iter().filter(is_inside).map(|node| node.name()).collect();
+        let inside: Vec<&str> = nodes.iter().filter(is_inside).map(Node::name).collect();
         Ok(DrainsChecked { blocked: blocked(&inside, &pods, &budgets) })
     }
 }

@@ -1,14 +1,17 @@
 //! One question over HTTP, bounded in time and size; nothing is followed, nothing is sent through a proxy.
 
+use std::io::Read as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
 use kube::{Client, Config};
+use windlass_engine::secrets::{REDACTED, scrub};
 
 use crate::cluster::Cluster;
 use crate::link::{Source, root_cause};
+use crate::parse::decode;
 
 /// Something that is well answers within seconds.
 const ASK_LIMIT: Duration = Duration::from_secs(20);
@@ -35,20 +38,47 @@ pub(crate) struct Answer {
 
 /// Asks an address; the error says why no answer came. The simulated cluster in memory answers for every address.
 pub(super) async fn ask(cluster: &Cluster, url: &str, access: Access<'_>) -> Result<Answer, String> {
-    let url: http::Uri = url.parse().map_err(|error| format!("{url:?} is not an address: {error}"))?;
-    let client = match &cluster.link.source {
-        Source::Given => cluster.link.client().borrow().clone(),
-        Source::Kubeconfig(_) => client(&url, access).await?,
+    let address: http::Uri = url.parse().map_err(|error| format!("the address is not valid: {error}"))?;
+    let (client, token) = match &cluster.link.source {
+        Source::Given => (cluster.link.client().borrow().clone(), None),
+        Source::Kubeconfig(_) => {
+            let token = |path| cluster.plain_http().check(url).and_then(|()| read_secret(path, "token"));
+            (client(&address, access).await?, access.token_file.map(token).transpose()?)
+        }
     };
-    tokio::time::timeout(ASK_LIMIT, exchange(client, &url))
+    tokio::time::timeout(ASK_LIMIT, exchange(client, &address, token.as_deref()))
         .await
         .unwrap_or_else(|_| Err(format!("no answer within {} s", ASK_LIMIT.as_secs())))
 }
 
-async fn exchange(client: Client, url: &http::Uri) -> Result<Answer, String> {
+async fn exchange(client: Client, url: &http::Uri, token: Option<&str>) -> Result<Answer, String> {
     let path = url.path_and_query().map_or("/", http::uri::PathAndQuery::as_str);
     let request = Request::get(path).header(http::header::ACCEPT, "*/*").body(kube::client::Body::empty());
-    send(client, request.map_err(|error| error.to_string())?).await
+    let mut request = request.map_err(|error| error.to_string())?;
+    let Some(token) = token else { return send(client, request).await };
+    let mut bearer =
+        http::HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| "the token file has more than a token")?;
+    bearer.set_sensitive(true);
+    request.headers_mut().insert(http::header::AUTHORIZATION, bearer);
+    let mut answer = send(client, request).await?;
+    if !answer.status.is_success() {
+        // A refusal may quote what it refuses.
+        answer.body = String::from_utf8_lossy(&answer.body).replace(token, REDACTED).into_bytes();
+    }
+    Ok(answer)
+}
+
+/// The one value in a file, without the line end that `oc whoami -t > token` and editors add.
+pub(super) fn read_secret(path: &str, what: &str) -> Result<String, String> {
+    const LARGEST: u64 = 64 * 1024;
+    let unreadable = |cause: String| format!("the {what} file {path} cannot be read: {cause}");
+    let mut bytes = Vec::new();
+    let read = std::fs::File::open(path).and_then(|file| file.take(LARGEST).read_to_end(&mut bytes));
+    read.map_err(|error| unreadable(error.to_string()))?;
+    match decode(&bytes).map_err(|error| unreadable(error.to_string()))?.trim() {
+        "" => Err(format!("the {what} file {path} is empty")),
+        value => Ok(value.to_owned()),
+    }
 }
 
 /// Sends a request and reads the answer up to a limit.
@@ -71,10 +101,6 @@ async fn client(url: &http::Uri, access: Access<'_>) -> Result<Client, String> {
         readable(path, "certificates").await?;
         config.root_cert_file = Some(PathBuf::from(path));
     }
-    if let Some(path) = access.token_file {
-        readable(path, "token").await?;
-        config.auth_info.token_file = Some(path.to_owned());
-    }
     // Reading the certificates blocks.
     let built = tokio::task::spawn_blocking(move || Client::try_from(config)).await;
     built.map_err(|error| error.to_string())?.map_err(|error| root_cause(&error))
@@ -89,7 +115,8 @@ async fn readable(path: &str, what: &str) -> Result<(), String> {
 /// The beginning of a text that came from outside, on one line: enough for a person, and little for the journal.
 pub(super) fn trimmed(text: &str) -> String {
     const SHOWN: usize = 300;
-    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    // Before it is cut: half a secret no longer looks like one.
+    let line = scrub(text).split_whitespace().collect::<Vec<_>>().join(" ");
     let printable: String = line.chars().filter(|c| !c.is_control()).take(SHOWN).collect();
     if line.chars().count() > SHOWN { format!("{printable}…") } else { printable }
 }

@@ -2,58 +2,32 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
-use tokio::io::{AsyncRead, AsyncReadExt as _};
-use tokio::process::{Child, Command};
+use tokio::process::Command;
 
-use super::ask::trimmed;
 use super::probe::Finding;
 use super::spec::CommandProbe;
 
-/// What is kept of each of a command's two streams; the rest is read and forgotten, so that the command is not held up.
-const KEPT: usize = 16 * 1024;
-
-/// Runs a command and judges how it ends.
+/// Runs a command and judges how it ends. What it prints is not read: it may hold secrets, and findings are recorded.
 pub(super) async fn look(probe: &CommandProbe) -> Finding {
     let who = format!("command {}", probe.program);
     let mut command = Command::new(&probe.program);
-    command.args(&probe.args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.args(&probe.args).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     // A group of its own: at the end of its time all that it started goes with it.
     command.process_group(0).kill_on_drop(true);
-    let child = match command.spawn() {
+    let mut child = match command.spawn() {
         Ok(child) => child,
         Err(error) => return Finding::bad(who, format!("cannot be started: {error}")),
     };
     let group = Group(child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)));
     let limit = Duration::from_secs(probe.timeout_seconds.into());
-    let ended = tokio::time::timeout(limit, outcome(child)).await;
+    let ended = tokio::time::timeout(limit, child.wait()).await;
     drop(group);
     match ended {
         Err(_) => Finding::bad(who, format!("did not end within {} s and was killed", probe.timeout_seconds)),
         Ok(Err(error)) => Finding::bad(who, format!("could not be waited for: {error}")),
-        Ok(Ok((status, said))) if status.success() => Finding::well(who, format!("succeeded{}", after_colon(&said))),
-        Ok(Ok((status, said))) => Finding::bad(who, format!("ended with {status}{}", after_colon(&said))),
+        Ok(Ok(status)) if status.success() => Finding::well(who, "succeeded"),
+        Ok(Ok(status)) => Finding::bad(who, format!("ended with {status} (run it by hand to see why)")),
     }
-}
-
-fn after_colon(said: &str) -> String {
-    if said.is_empty() { String::new() } else { format!(": {said}") }
-}
-
-async fn outcome(mut child: Child) -> std::io::Result<(std::process::ExitStatus, String)> {
-    let (out, err) = (child.stdout.take(), child.stderr.take());
-    let (status, out, err) = tokio::join!(child.wait(), kept(out), kept(err));
-    // What went wrong is mostly said on stderr; a command that says nothing there has its say on stdout.
-    let (out, err) = (out?, err?);
-    let said = trimmed(if err.trim().is_empty() { &out } else { &err });
-    Ok((status?, said))
-}
-
-async fn kept(stream: Option<impl AsyncRead + Unpin>) -> std::io::Result<String> {
-    let Some(mut stream) = stream else { return Ok(String::new()) };
-    let mut kept = Vec::new();
-    (&mut stream).take(KEPT as u64).read_to_end(&mut kept).await?;
-    tokio::io::copy(&mut stream, &mut tokio::io::sink()).await?;
-    Ok(String::from_utf8_lossy(&kept).into_owned())
 }
 
 /// A command's process group, which ends with it, also when the attempt is given up.
@@ -81,10 +55,9 @@ mod tests {
     async fn a_command_is_judged_by_how_it_ends() {
         let check = async |script: &str, expect: &str| assert_eq!(shell(script, 20).await, format!("command /bin/sh: {expect}"));
         check("exit 0", "succeeded").await;
-        check("echo all; echo well", "succeeded: all well").await;
-        check("echo fine; echo lost >&2; exit 3", "ended with exit status: 3: lost").await;
-        check("kill -9 $$", "ended with signal: 9 (SIGKILL)").await;
-        check("yes | head -c 300000; exit 1", &format!("ended with exit status: 1: {}…", "y ".repeat(150))).await;
+        check("echo all; echo well", "succeeded").await;
+        check("echo fine; echo lost >&2; exit 3", "ended with exit status: 3 (run it by hand to see why)").await;
+        check("kill -9 $$", "ended with signal: 9 (SIGKILL) (run it by hand to see why)").await;
     }
 
     #[tokio::test]

@@ -5,8 +5,13 @@ use crate::cluster::Cluster;
 
 /// Asks an address. That it does not answer is what an unwell application does.
 pub(super) async fn look(cluster: &Cluster, probe: &HttpProbe) -> Finding {
-    let who = format!("http {}", probe.url);
-    match ask(cluster, &probe.url, Access { token_file: None, ca_file: probe.ca_file.as_deref() }).await {
+    let who = format!("http {}", probe.name());
+    let allowed = |url: String| if probe.url_file.is_some() { cluster.plain_http().check(&url).map(|()| url) } else { Ok(url) };
+    let url = match probe.address().and_then(allowed) {
+        Ok(url) => url,
+        Err(cause) => return Finding::unknown(who, cause),
+    };
+    match ask(cluster, &url, Access { token_file: None, ca_file: probe.ca_file.as_deref() }).await {
         Ok(answer) => judge(who, probe, &answer),
         Err(cause) => Finding::bad(who, format!("does not answer: {cause}")),
     }
@@ -14,11 +19,13 @@ pub(super) async fn look(cluster: &Cluster, probe: &HttpProbe) -> Finding {
 
 fn judge(who: String, probe: &HttpProbe, answer: &Answer) -> Finding {
     let (code, body) = (answer.status.as_u16(), String::from_utf8_lossy(&answer.body));
+    // Error pages repeat the path that was asked for.
+    let shown = if probe.url_file.is_some() { String::new() } else { format!(": {}", trimmed(&body)) };
     if code != probe.expect_status {
-        return Finding::bad(who, format!("answered {code}, not {}: {}", probe.expect_status, trimmed(&body)));
+        return Finding::bad(who, format!("answered {code}, not {}{shown}", probe.expect_status));
     }
     match &probe.contains {
-        Some(text) if !body.contains(text) => Finding::bad(who, format!("answered {code} without {text:?}: {}", trimmed(&body))),
+        Some(text) if !body.contains(text) => Finding::bad(who, format!("answered {code} without {text:?}{shown}")),
         Some(_) | None => Finding::well(who, format!("answered {code}")),
     }
 }
@@ -33,7 +40,7 @@ mod tests {
     fn status_and_text_are_both_asked_for() {
         let check = |code: u16, body: &str, expect: &str| {
             let url = "https://shop.example.com/".to_owned();
-            let probe = HttpProbe { url, expect_status: 200, contains: Some("ready".to_owned()), ca_file: None };
+            let probe = HttpProbe { url, url_file: None, expect_status: 200, contains: Some("ready".to_owned()), ca_file: None };
             let answer = Answer { status: StatusCode::from_u16(code).unwrap(), body: body.as_bytes().to_vec() };
             assert_eq!(judge("http shop".to_owned(), &probe, &answer).to_string(), expect);
         };

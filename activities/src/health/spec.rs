@@ -3,7 +3,10 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use super::ask::read_secret;
 use crate::parse::{one_or_many, read_yaml};
+use crate::plain_http::PlainHttp;
+use crate::shell;
 
 /// Each probe is asked at once with all others; more than this is a monitoring system, which has alerts.
 const MOST_PROBES: usize = 50;
@@ -49,8 +52,12 @@ pub struct PrometheusProbe {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HttpProbe {
-    /// The address.
+    /// The address; empty if it is in a file.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub url: String,
+    /// The file that holds an address with a secret in it; it is read again for every request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub url_file: Option<String>,
     /// The status that it must answer with; redirects are not followed.
     #[serde(default = "ok_status")]
     pub expect_status: u16,
@@ -124,6 +131,27 @@ impl HealthProbes {
         self.commands.iter().try_for_each(CommandProbe::check_program)
     }
 
+    /// Refuses probes that would send a token or a secret address unencrypted, or whose address can't be read.
+    pub fn check_transport(&self, allowed: &PlainHttp) -> Result<(), String> {
+        let with_token = self.prometheus.iter().filter(|probe| probe.token_file.is_some()).map(|probe| Ok(probe.url.clone()));
+        let secret = self.http.iter().filter(|probe| probe.url_file.is_some()).map(HttpProbe::address);
+        with_token.chain(secret).try_for_each(|address| allowed.check(&address?))
+    }
+
+    /// What the probes run, read and contact from this machine, one line each.
+    pub fn local_uses(&self) -> Vec<String> {
+        let trusting =
+            |file: &Option<String>| file.as_ref().map(|file| format!(", trusting {}", shell::quote(file))).unwrap_or_default();
+        let alerts = self.prometheus.iter().map(|probe| match &probe.token_file {
+            Some(file) => format!("send the token in {} to {}{}", shell::quote(file), probe.url, trusting(&probe.ca_file)),
+            None => format!("request {}{}", probe.url, trusting(&probe.ca_file)),
+        });
+        let requests = self.http.iter().map(|probe| format!("request {}{}", probe.name(), trusting(&probe.ca_file)));
+        let commands =
+            self.commands.iter().map(|probe| format!("run {}", shell::join([&probe.program].into_iter().chain(&probe.args))));
+        commands.chain(alerts).chain(requests).collect()
+    }
+
     /// Whether there is nothing to ask.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
@@ -150,9 +178,13 @@ impl HealthProbes {
             check_url(&probe.url)?;
         }
         for probe in &self.http {
-            check_url(&probe.url)?;
+            match (probe.url.as_str(), &probe.url_file) {
+                ("", Some(_)) => {}
+                ("", None) | (_, Some(_)) => return Err("an http probe needs either url or url_file".to_owned()),
+                (url, None) => check_url(url)?,
+            }
             if !(100..600).contains(&probe.expect_status) {
-                return Err(format!("{} can never answer with status {}", probe.url, probe.expect_status));
+                return Err(format!("{} can never answer with status {}", probe.name(), probe.expect_status));
             }
         }
         for probe in &self.commands {
@@ -168,6 +200,20 @@ impl HealthProbes {
             }
         }
         Ok(())
+    }
+}
+
+impl HttpProbe {
+    /// What it is called in plans and histories.
+    pub(super) fn name(&self) -> String {
+        self.url_file.as_ref().map_or_else(|| self.url.clone(), |file| format!("the address in {}", shell::quote(file)))
+    }
+
+    pub(super) fn address(&self) -> Result<String, String> {
+        let Some(file) = &self.url_file else { return Ok(self.url.clone()) };
+        let url = read_secret(file, "address")?;
+        check_url(&url).map_err(|_| format!("the address in {file} is not valid; write https://host/path, without a user"))?;
+        Ok(url)
     }
 }
 
@@ -221,7 +267,7 @@ mod tests {
     use super::*;
 
     fn http(url: &str, expect_status: u16) -> HealthProbes {
-        let probe = HttpProbe { url: url.to_owned(), expect_status, contains: None, ca_file: None };
+        let probe = HttpProbe { url: url.to_owned(), url_file: None, expect_status, contains: None, ca_file: None };
         HealthProbes { http: vec![probe], ..HealthProbes::default() }
     }
 

@@ -12,7 +12,7 @@ const OPENSTACK: &str = "openstack.org";
 const NETWORKING: &str = "networking.k8s.io";
 
 const NAMED: [Permission; 4] = [
-    on("get", CONFIG, "infrastructures"),
+    on("get", CONFIG, "infrastructures").named("cluster"),
     on("list", OPENSTACK, "kuryrnetworks"),
     on("list", OPENSTACK, "kuryrloadbalancers"),
     on("list", OPENSTACK, "kuryrnetworkpolicies"),
@@ -38,8 +38,10 @@ const FINALIZERS: [Permission; 14] = [
 
 /// The permissions that an activity of this family needs in the cluster; in the cloud it needs the project's member role.
 pub(crate) fn needed_by(activity: &str) -> Option<Vec<Permission>> {
-    const GATEWAY: [Permission; 2] =
-        [within("openshift-kuryr", "get", "", "services"), within("openshift-kuryr", "delete", "", "services")];
+    const GATEWAY: [Permission; 2] = [
+        within("openshift-kuryr", "get", "", "services").named("service-subnet-gateway-ip"),
+        within("openshift-kuryr", "delete", "", "services").named("service-subnet-gateway-ip"),
+    ];
     let table: [(_, &[Permission]); 8] = [
         (CaptureKuryr::NAME, &NAMED),
         (SweepKuryr::NAME, &NAMED),

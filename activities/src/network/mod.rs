@@ -26,6 +26,7 @@ use windlass_engine::Registry;
 
 pub use plugin::NetworkPlugin;
 
+pub use permissions::narrowed;
 pub(crate) use permissions::needed_by;
 
 use crate::cluster::Cluster;

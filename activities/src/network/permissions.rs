@@ -1,9 +1,11 @@
 use windlass_engine::Activity as _;
 
+use super::NetworkPlugin;
 use super::backup::BackUpNetwork;
 use super::check::CheckMigration;
 use super::egress::AwaitEgress;
 use super::infer::InferStep;
+use super::machines::INSTALL_CONFIG;
 use super::operator::{AwaitNetworkOperator, EndMigration, PrepareMigration};
 use super::policies::{BackUpHostPolicies, DeleteHostPolicy};
 use super::prepared::CheckPrepared;
@@ -14,10 +16,10 @@ use super::switch::{AwaitMultus, SwitchPlugin};
 use super::tunnels::CheckTunnels;
 use crate::rbac::{CONFIG, MACHINE_CONFIG, OPERATOR, Permission, WAIT, on, within};
 
-const READ_CONFIG: Permission = on("get", CONFIG, "networks");
-const PATCH_CONFIG: Permission = on("patch", CONFIG, "networks");
-const READ_OPERATOR: Permission = on("get", OPERATOR, "networks");
-const PATCH_OPERATOR: Permission = on("patch", OPERATOR, "networks");
+const READ_CONFIG: Permission = on("get", CONFIG, "networks").named("cluster");
+const PATCH_CONFIG: Permission = on("patch", CONFIG, "networks").named("cluster");
+const READ_OPERATOR: Permission = on("get", OPERATOR, "networks").named("cluster");
+const PATCH_OPERATOR: Permission = on("patch", OPERATOR, "networks").named("cluster");
 const POLICIES: &str = "nodenetworkconfigurationpolicies";
 const READ_POLICY: Permission = on("get", "nmstate.io", POLICIES);
 const DAEMONS: &str = "openshift-machine-config-operator";
@@ -32,15 +34,15 @@ const EGRESS: [Permission; 6] = [
     on("list", "", "namespaces"),
 ];
 const CHECK: [Permission; 11] = [
-    on("get", CONFIG, "infrastructures"),
+    on("get", CONFIG, "infrastructures").named("cluster"),
     READ_CONFIG,
     READ_OPERATOR,
-    on("get", CONFIG, "clusterversions"),
+    on("get", CONFIG, "clusterversions").named("version"),
     on("list", MACHINE_CONFIG, "machineconfigpools"),
     on("list", "", "nodes"),
     on("list", "nmstate.io", POLICIES),
     on("list", "nmstate.io", "nodenetworkstates"),
-    within("kube-system", "get", "", "configmaps"),
+    within("kube-system", "get", "", "configmaps").named(INSTALL_CONFIG.1),
     on("get", "", "namespaces"),
     // Egress router pods, wherever they are.
     on("list", "", "pods"),
@@ -72,13 +74,16 @@ pub(crate) fn needed_by(activity: &str) -> Option<Vec<Permission>> {
         (AwaitEgress::NAME, &[&EGRESS]),
         (InferStep::NAME, &[&INFER, &ARM]),
         (PrepareMigration::NAME, &[&[READ_OPERATOR, PATCH_OPERATOR]]),
-        (EndMigration::NAME, &[&[READ_CONFIG, READ_OPERATOR, PATCH_OPERATOR, on("get", CONFIG, "clusterversions")]]),
-        (AwaitNetworkOperator::NAME, &[&[READ_CONFIG, on("get", CONFIG, "clusteroperators")]]),
+        (
+            EndMigration::NAME,
+            &[&[READ_CONFIG, READ_OPERATOR, PATCH_OPERATOR, on("get", CONFIG, "clusterversions").named("version")]],
+        ),
+        (AwaitNetworkOperator::NAME, &[&[READ_CONFIG, on("get", CONFIG, "clusteroperators").named("network")]]),
         (BackUpHostPolicies::NAME, &[&[READ_POLICY]]),
         (DeleteHostPolicy::NAME, &[&[READ_POLICY, on("delete", "nmstate.io", POLICIES)]]),
         (CheckPrepared::NAME, &[&[READ_OPERATOR, on("list", "", "nodes"), on("get", MACHINE_CONFIG, "machineconfigs")]]),
         (SwitchPlugin::NAME, &[&[READ_CONFIG, PATCH_CONFIG]]),
-        (AwaitMultus::NAME, &[&[within("openshift-multus", "get", "apps", "daemonsets")]]),
+        (AwaitMultus::NAME, &[&[within("openshift-multus", "get", "apps", "daemonsets").named("multus")]]),
         (ArmReboot::NAME, &[&ARM]),
         (AwaitReboots::NAME, &[&WAIT]),
         (CheckLogins::NAME, &[&[on("list", "", "nodes")]]),
@@ -94,4 +99,16 @@ pub(crate) fn needed_by(activity: &str) -> Option<Vec<Permission>> {
     ];
     let (_, permissions) = table.into_iter().find(|(name, _)| name.as_str() == activity)?;
     Some(permissions.concat())
+}
+
+/// Narrows a permission of this family to the objects of the two plugins: only the old one's namespace is ever deleted.
+pub fn narrowed(permission: Permission, from: NetworkPlugin, to: NetworkPlugin) -> Vec<Permission> {
+    let daemons =
+        |plugin: NetworkPlugin| Permission { namespace: Some(plugin.namespace()), ..permission.named(plugin.daemons()) };
+    match (permission.verb, permission.resource, permission.name) {
+        ("delete", "namespaces", None) => vec![permission.named(from.namespace())],
+        ("get", "namespaces", None) => vec![permission.named(from.namespace()), permission.named(to.namespace())],
+        ("get", "daemonsets", None) => vec![daemons(from), daemons(to)],
+        _ => vec![permission],
+    }
 }

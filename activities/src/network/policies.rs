@@ -9,6 +9,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use crate::cluster::Cluster;
 use crate::requests::ASSUMED;
+use crate::shell::quote;
 use crate::views::{HostInterface, NodeNetworkPolicy, NodeNetworkState, View as _, view};
 
 /// A policy that has to go before hosts are prepared.
@@ -139,7 +140,7 @@ impl Activity for BackUpHostPolicies {
             names.join(", "),
             kept.path,
             kept.sha256,
-            kept.path
+            quote(&kept.path)
         );
         Ok(PoliciesCopy { path: kept.path, sha256: kept.sha256, evidence })
     }

@@ -16,6 +16,7 @@ use super::wire::{self, Answer};
 use crate::cluster::Cluster;
 use crate::error::{Call, CallError, Failure};
 use crate::link::Source;
+use crate::plain_http::PlainHttp;
 
 /// Objects a page; a service that gives fewer says where the next page begins.
 const PAGE: usize = 500;
@@ -37,6 +38,7 @@ impl Clouds {
 /// One login, its token, and the connections to the services.
 pub(crate) struct Account {
     access: CloudAccess,
+    plain_http: PlainHttp,
     /// What answers for every address, if the cloud is simulated in memory.
     memory: Option<kube::Client>,
     session: Mutex<Option<Session>>,
@@ -61,14 +63,15 @@ impl Cluster {
             (Some(access), Source::Kubeconfig(_)) => (access.clone(), None),
             (None, Source::Kubeconfig(_)) => (find(name).await?, None),
             (None, Source::Given) => {
-                return Err(ActivityError::permanent(
-                    "no-cloud",
-                    "no OpenStack cloud is configured for this \
-                                                                                      cluster",
-                ));
+                return Err(ActivityError::permanent("no-cloud", "no OpenStack cloud is configured for this cluster"));
             }
         };
-        let account = Arc::new(Account { access, memory, session: Mutex::default(), clients: Mutex::default() });
+        let plain_http = self.plain_http().clone();
+        if memory.is_none() {
+            let refused = |why| ActivityError::permanent("plain-http", format!("cloud {name}: {why}"));
+            plain_http.check(&access.auth_url).map_err(refused)?;
+        }
+        let account = Arc::new(Account { access, plain_http, memory, session: Mutex::default(), clients: Mutex::default() });
         open.insert(name.to_owned(), account.clone());
         Ok(Cloud { cluster: self, account })
     }
@@ -217,6 +220,8 @@ impl Account {
         if let Some(memory) = &self.memory {
             return Ok(memory.clone());
         }
+        // The catalogue may name unencrypted services behind an encrypted login.
+        self.plain_http.check(server).map_err(Failure::NotSent)?;
         let mut clients = self.clients.lock().await;
         if let Some(client) = clients.get(server) {
             return Ok(client.clone());

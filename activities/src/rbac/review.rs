@@ -19,7 +19,7 @@ const ANYWHERE: &str = "-";
 /// Those of the permissions that the login lacks.
 ///
 /// The rules of a namespace come in one answer, but it may be incomplete, and it can't say no: what no rule grants is asked for by itself.
-pub(crate) async fn lacking(cluster: &Cluster, permissions: &BTreeSet<Permission>) -> Result<Vec<Permission>, CallError> {
+pub async fn lacking(cluster: &Cluster, permissions: &BTreeSet<Permission>) -> Result<Vec<Permission>, CallError> {
     let everywhere = rules(cluster, ANYWHERE).await?;
     let mut open: Vec<Permission> = permissions.iter().copied().filter(|one| !grants(&everywhere, one)).collect();
     let namespaces: BTreeSet<&str> = open.iter().filter_map(|one| one.namespace).collect();
@@ -67,7 +67,7 @@ async fn rules(cluster: &Cluster, namespace: &str) -> Result<Vec<Rule>, CallErro
 async fn is_allowed(cluster: &Cluster, permission: &Permission) -> Result<bool, CallError> {
     let (resource, part) = permission.resource.split_once('/').unwrap_or((permission.resource, ""));
     let asked = json!({"verb": permission.verb, "group": permission.group, "resource": resource, "subresource": part,
-        "namespace": permission.namespace.unwrap_or_default()});
+        "namespace": permission.namespace.unwrap_or_default(), "name": permission.name.unwrap_or_default()});
     let review = ask(cluster, "SelfSubjectAccessReview", json!({"resourceAttributes": asked})).await?;
     Ok(review.status.allowed)
 }
@@ -80,16 +80,19 @@ async fn ask(cluster: &Cluster, kind: &str, spec: Value) -> Result<Review, CallE
     cluster.call(call, request.body(body.to_string().into_bytes())).await
 }
 
-/// Whether a rule grants a permission on every object, by the matching of RBAC.
+/// Whether a rule grants a permission, by the matching of RBAC.
 fn grants(rules: &[Rule], permission: &Permission) -> bool {
     let has = |all: &[String], one: &str| all.iter().any(|known| known == "*" || known == one);
     let on = |rule: &Rule| match permission.resource.split_once('/') {
         Some((_, part)) => has(&rule.resources, permission.resource) || has(&rule.resources, &format!("*/{part}")),
         None => has(&rule.resources, permission.resource),
     };
-    rules.iter().any(|rule| {
-        has(&rule.verbs, permission.verb) && has(&rule.api_groups, permission.group) && on(rule) && rule.resource_names.is_empty()
-    })
+    let names = |rule: &Rule| {
+        rule.resource_names.is_empty() || rule.resource_names.iter().any(|name| Some(name.as_str()) == permission.name)
+    };
+    rules
+        .iter()
+        .any(|rule| has(&rule.verbs, permission.verb) && has(&rule.api_groups, permission.group) && on(rule) && names(rule))
 }
 
 #[cfg(test)]
@@ -111,6 +114,8 @@ mod tests {
         check(rule(&["*"], &["pods"]), on("create", "", "pods/eviction"), false);
         check(rule(&["*"], &["*/eviction"]), on("create", "", "pods/eviction"), true);
         let one = json!({"verbs": ["get"], "apiGroups": [""], "resources": ["secrets"], "resourceNames": ["mine"]});
+        check(one.clone(), on("get", "", "secrets").named("mine"), true);
+        check(one.clone(), on("get", "", "secrets").named("yours"), false);
         check(one, on("get", "", "secrets"), false);
         check(json!({"verbs": ["get"], "apiGroups": null, "resources": ["secrets"]}), on("get", "", "secrets"), false);
     }

@@ -30,7 +30,7 @@ async fn words_reach_the_host_as_they_are() {
     assert_eq!(core.arguments(&["ls"]).last().map(String::as_str), Some("'sudo' '-n' '--' 'ls'"));
     let log = std::fs::read_to_string(folder.path().join("log")).unwrap();
     assert!(log.starts_with("-o|BatchMode=yes|-o|ConnectTimeout=10|"), "{log}");
-    assert!(log.contains("|-l|root|--|172.18.0.5|'printf'"), "{log}");
+    assert!(log.contains("|-a|-x|-o|ClearAllForwardings=yes|-l|root|--|172.18.0.5|'printf'"), "{log}");
 }
 
 #[tokio::test]
@@ -45,14 +45,14 @@ async fn a_user_that_is_an_option_is_refused() {
 #[tokio::test]
 async fn an_act_whose_end_was_not_heard_is_unknown() {
     let folder = tempfile::tempdir().unwrap();
-    let denied = "echo 'Permission denied (publickey).' >&2; exit 255";
+    let denied = "echo 'Permission denied (publickey). MARK' >&2; exit 255";
     let cluster = Server::healthy().cluster_by_ssh(ssh(folder.path(), denied)).await;
     let broken = Ssh::new(&cluster, "10.0.0.1".parse().unwrap(), "root").unwrap();
     let error = async |purpose| broken.command(&["mv", "a", "b"], purpose).await.unwrap_err();
     assert_eq!(error(Purpose::Act).await.kind, FailureKind::Unknown);
     let look = error(Purpose::Look).await;
     assert_eq!(look.kind, FailureKind::Transient);
-    assert!(look.message.contains("Permission denied (publickey).; `ssh root@10.0.0.1` must log in"), "{look}");
+    assert!(look.message.contains("Permission denied; `ssh root@10.0.0.1` must log in"), "{look}");
     let absent = Ssh { program: None, ..Ssh::new(&cluster, "10.0.0.1".parse().unwrap(), "root").unwrap() };
     assert_eq!(absent.command(&["ls"], Purpose::Look).await.unwrap_err().code, "no-ssh");
 }

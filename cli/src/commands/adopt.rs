@@ -5,10 +5,13 @@ use std::sync::Arc;
 
 use windlass_activities::Cluster;
 use windlass_activities::lease::Taking;
+use windlass_activities::shell::quote;
 use windlass_engine::archive::{ImportError, import_run};
 use windlass_engine::journal::{DiskJournal, Journal as _};
 use windlass_engine::mirror::Adoptable;
+use windlass_engine::secrets::scrub;
 use windlass_engine::{Clock, Event, NewEvent, OpenRun, Record, Registry, RunId};
+use windlass_workflows::local::LocalUse;
 
 use crate::app::App;
 use crate::books::{fits, names};
@@ -16,6 +19,7 @@ use crate::clock;
 use crate::drive::{Drive, conclude};
 use crate::failure::{Exit, Failure, Kind, Outcome};
 use crate::intake::Intake;
+use crate::local_consent::{LocalConsent, warn_of_plain_http};
 use crate::mirror::{self, CLUSTER, MirrorArgs, Source};
 use crate::ownership::{self, Ownership};
 use crate::procedure;
@@ -46,7 +50,15 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]
+    local: LocalConsent,
+    #[command(flatten)]
     mirror: MirrorArgs,
+}
+
+impl Args {
+    fn reason(&self) -> Option<String> {
+        self.reason.as_deref().map(|reason| scrub(reason).into_owned())
+    }
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
@@ -65,15 +77,24 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         None => procedure::connect(app, settings).await?,
     };
     let runs = of_cluster(app, args, &found, &cluster)?;
+    // Mirrors are not signed: anyone who may write there decides what a run does.
+    let allowed = local_uses(&found, &runs);
+    args.local.require(&app.ui, &format!("A run from mirror {}", args.from), &allowed).await?;
+    states(&found, &runs).for_each(|run| warn_of_plain_http(&app.ui, &run, &cluster));
     let dir = app.journal()?;
     let mut journal = tell::open(&dir, &clock)?;
     // First the cluster, so that the old worker records nothing more of consequence, and nothing of its can still take effect.
-    let reason = args.reason.clone().unwrap_or_else(|| format!("adopted from mirror {}", args.from));
+    let reason = args.reason().unwrap_or_else(|| format!("adopted from mirror {}", args.from));
     let taking = Taking::Over { reason, force: args.force };
     let ownership = ownership::hold(app, &cluster, &journal, &taking, &runs).await?;
     let mut paused = 0;
     // What reached the mirror until now counts, not what it had when it was first looked at.
     let found = from.look().await?;
+    if local_uses(&found, &runs).iter().any(|line| !allowed.contains(line)) {
+        ownership.release(&app.ui).await;
+        let message = format!("a run in mirror {} was rewritten while it was being adopted; nothing was run", args.from);
+        return Err(Failure::new(Kind::Damaged, message, "find out who can write to the mirror"));
+    }
     for found in found.into_iter().filter(|found| runs.contains(&found.run)) {
         let went_on = went_on_elsewhere(app, &ownership, &found);
         paused += usize::from(take_over(app, args, (&from, went_on), &mut journal, found, &clock)? == Taken::Paused);
@@ -98,6 +119,15 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     Ok(conclude(app, &driven.report.runs, driven.ending))
 }
 
+fn states(found: &[Adoptable], runs: &[RunId]) -> impl Iterator<Item = OpenRun> {
+    found.iter().filter(|found| runs.contains(&found.run)).filter_map(|found| OpenRun::fold(&found.records))
+}
+
+/// What these runs do on this machine. Their inputs tell: a step that does not follow from its run's input does not replay.
+fn local_uses(found: &[Adoptable], runs: &[RunId]) -> Vec<String> {
+    states(found, runs).flat_map(|run| LocalUse::of(&run.workflow, &run.input).lines()).collect()
+}
+
 fn journal_closed(journal: DiskJournal) -> Result<(), Failure> {
     Ok(Box::new(journal).close()?)
 }
@@ -116,7 +146,7 @@ fn wanted(args: &Args, from: &Source, mut found: Vec<Adoptable>) -> Result<Vec<A
     if found.is_empty() {
         return Err(from.is_empty());
     }
-    let from = &args.from;
+    let from = quote(&args.from);
     let Some(text) = &args.run else { return Ok(found) };
     let there = names(&found.iter().map(|found| found.run).collect::<Vec<_>>());
     found.retain(|found| fits(found.run, text));
@@ -212,7 +242,7 @@ fn take_over(
     let Adoptable { run, journal: origin, required, records } = found;
     let there = records.len() as u64;
     // Cut off in the middle, the run would be driven from where its copy broke off.
-    let intake = Intake::begin(&app.journal()?, run, format!("windlass adopt --from {} {run}", source.name()))?;
+    let intake = Intake::begin(&app.journal()?, run, format!("windlass adopt --from {} {run}", quote(source.name())))?;
     let new = match import_run(journal, records) {
         Ok(new) => new,
         Err(ImportError::Journal(error)) => return Err(error.into()),
@@ -241,7 +271,7 @@ fn take_over(
         return Ok(if paused || pause { Taken::Paused } else { Taken::Open });
     }
     let from = format!("mirror {} of journal {origin}", args.from);
-    let mut events = vec![Event::RunAdopted { from, host: tell::host(), by: tell::who(), reason: args.reason.clone() }];
+    let mut events = vec![Event::RunAdopted { from, host: tell::host(), by: tell::who(), reason: args.reason() }];
     if pause {
         events.push(look_first());
     }

@@ -1,5 +1,6 @@
 //! `windlass approve`
 
+use windlass_activities::shell::quote;
 use windlass_engine::RunId;
 use windlass_engine::control::{What, text_digest};
 use windlass_engine::view::GateView;
@@ -9,6 +10,7 @@ use crate::books::Books;
 use crate::clock;
 use crate::commands::resume::plan_of;
 use crate::failure::{Exit, Failure, Kind, Outcome};
+use crate::printable::quoted;
 use crate::target::Target;
 use crate::tell;
 use crate::words;
@@ -49,11 +51,14 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let text = view.open_gates().find(|open| open.name == gate).map(|open| open.text.clone());
     let shown = text.as_deref().map(text_digest);
     if let (Some(text), Some(digest)) = (&text, &shown) {
-        app.ui.talk(&format!("{}\ndigest {digest}", words::local_times(text)));
+        for line in &quoted(&words::local_times(text)) {
+            app.ui.talk(line);
+        }
+        app.ui.talk(&format!("digest {digest}"));
     }
     if part.is_none() && args.digest.is_none() {
         // Nobody has read what was not named.
-        let command = format!("windlass approve {run:#} {gate} --digest {}", shown.as_deref().unwrap_or_default());
+        let command = format!("windlass approve {run:#} {} --digest {}", quote(&gate), shown.as_deref().unwrap_or_default());
         if !confirms(app, &format!("Approve gate {gate} of run {run:#}? [y/N]"), command).await? {
             return Ok(Exit::NeedsPerson);
         }

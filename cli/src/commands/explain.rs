@@ -24,7 +24,8 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     match app.ui.format {
         Format::Table => app.ui.data(&answer.text(width))?,
         Format::Json | Format::Yaml => {
-            app.ui.value(&json!({"why": answer.headline, "evidence": answer.evidence, "options": answer.options}))?;
+            let evidence: Vec<&str> = answer.evidence.iter().flat_map(|item| item.lines()).collect();
+            app.ui.value(&json!({"why": answer.headline, "evidence": evidence, "options": answer.options}))?;
         }
     }
     found.done()

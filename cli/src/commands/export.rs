@@ -4,6 +4,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
+use windlass_activities::shell::quote;
 use windlass_engine::RunId;
 use windlass_engine::archive::{Export, ExportError, Exported, Redactor, export};
 use windlass_engine::journal::{JournalReader, refuse_newer};
@@ -12,6 +13,7 @@ use crate::app::App;
 use crate::books::{Books, no_such_run};
 use crate::failure::{Exit, Failure, Kind, Outcome};
 use crate::plan_file::SigningKey;
+use crate::text_file;
 use crate::ui::Ui;
 use crate::words;
 
@@ -28,8 +30,11 @@ pub(crate) struct Args {
     /// Also redact this value everywhere; may be repeated
     #[arg(long, value_name = "TEXT")]
     redact: Vec<String>,
+    /// Also redact each line of this file, which keeps the values out of the shell's history
+    #[arg(long, value_name = "FILE")]
+    redact_file: Option<PathBuf>,
     /// Keep values that look like secrets
-    #[arg(long, conflicts_with = "redact")]
+    #[arg(long, conflicts_with_all = ["redact", "redact_file"])]
     no_redact: bool,
 }
 
@@ -39,7 +44,10 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     let run = books.resolve(&args.run)?;
     // What begins behind damage is not there for us.
     books.records_of(run).next().ok_or_else(|| no_such_run(&args.run))??;
-    let redactor = if args.no_redact { None } else { Some(Redactor::new(&args.redact).map_err(|e| refused(e, None))?) };
+    let listed = args.redact_file.as_deref().map(|path| text_file::read(path, "the values to redact")).transpose()?;
+    let listed = listed.iter().flat_map(|text| text.lines()).map(str::trim).filter(|line| !line.is_empty());
+    let named: Vec<String> = args.redact.iter().cloned().chain(listed.map(str::to_owned)).collect();
+    let redactor = if args.no_redact { None } else { Some(Redactor::new(&named).map_err(|e| refused(e, None))?) };
     let source = Source { reader: JournalReader::open(&dir)?, run, key: key_of(&dir)? };
     let Some(path) = &args.file else {
         let exported = source.write(redactor, &mut Stdout(&app.ui)).map_err(|e| refused(e, None))?;
@@ -54,7 +62,11 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     };
     let events = usize::try_from(exported.events).unwrap_or(usize::MAX);
     app.ui.talk(&format!("{} written to {}{redacted}", words::count(events, "event"), path.display()));
-    app.ui.talk(&format!("`windlass verify {} --signer {}` checks it on any machine", path.display(), source.key.public()));
+    app.ui.talk(&format!(
+        "`windlass verify {} --signer {}` checks it on any machine",
+        quote(path.display()),
+        source.key.public()
+    ));
     conclude(exported)
 }
 
@@ -128,7 +140,7 @@ struct Stdout<'a>(&'a Ui);
 impl Write for Stdout<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let text = std::str::from_utf8(bytes).map_err(io::Error::other)?;
-        self.0.data(text).map_err(|failure| io::Error::other(failure.message))?;
+        self.0.exact(text).map_err(|failure| io::Error::other(failure.message))?;
         Ok(bytes.len())
     }
 

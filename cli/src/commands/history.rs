@@ -5,11 +5,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
+use windlass_activities::shell::quote;
 use windlass_engine::remote::{Remote, Watch};
 use windlass_engine::{Record, Timestamp};
 
 use crate::app::App;
-use crate::archive_file;
+use crate::archive_file::{self, Trust};
 use crate::books::{Books, LATEST, no_such_run};
 use crate::clock;
 use crate::failure::{Exit, Failure, Outcome};
@@ -72,7 +73,8 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             return Ok(Exit::Done);
         }
         if !is_driven {
-            app.ui.talk(&format!("run {run:#} is not running\nnext: windlass resume {run:#}"));
+            app.ui.talk(&format!("run {run:#} is not running"));
+            app.ui.talk(&format!("next: windlass resume {run:#}"));
             return Ok(Exit::NeedsPerson);
         }
         tokio::select! {
@@ -84,11 +86,17 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 
 /// An exported history has no more to it than what stands there.
 fn print_file(app: &App, file: &Path, mut printer: Printer) -> Outcome {
-    let (_, records) = archive_file::read_all(file)?;
+    let (archive, records) = archive_file::read_all(file)?;
     for record in &records {
         printer.print(&app.ui, record)?;
     }
     printer.catch_up(&app.ui)?;
+    if Trust::of(app, &archive, &[]) != Ok(Trust::Ours) {
+        let file = quote(file.display());
+        app.ui.insist(&format!(
+            "warning: this file is not signed with your key; check it with `windlass verify {file} --signer KEY`"
+        ));
+    }
     Ok(Exit::Done)
 }
 
@@ -168,12 +176,12 @@ impl Printer {
 
     fn write(&mut self, ui: &Ui, said: Said) -> Result<(), Failure> {
         match (said, &mut self.form) {
-            (Said::Entry(entry), Form::Logbook(logbook)) => ui.data(&logbook.dated(entry)),
+            (Said::Entry(entry), Form::Logbook(logbook)) => ui.styled(&logbook.dated(entry)),
             (Said::Object(object), _) if ui.format == Format::Yaml => {
                 ui.data("---\n")?;
                 ui.yaml(&object)
             }
-            (Said::Object(object), _) => ui.data(&format!("{object}\n")),
+            (Said::Object(object), _) => ui.exact(&format!("{object}\n")),
             // Entries come from a logbook only.
             (Said::Entry(_), Form::Objects(_)) => Ok(()),
         }

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use windlass_activities::shell::quote;
 use windlass_engine::archive::{Archive, ImportError, import_run};
 use windlass_engine::journal::Journal;
 
@@ -30,7 +31,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     let run = archive.run;
     let mut journal = tell::open(&dir, &clock::settings(app).clock)?;
     let file = std::path::absolute(&args.file).unwrap_or_else(|_| args.file.clone());
-    let intake = Intake::begin(&dir, run, format!("windlass import {}", file.display()))?;
+    let intake = Intake::begin(&dir, run, format!("windlass import {}", quote(file.display())))?;
     let taken = match import_run(&mut journal, records) {
         Ok(new) => {
             intake.end()?;
@@ -47,7 +48,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     match taken {
         0 => app.ui.talk(&format!("run {run:#} is already in this journal")),
         new => {
-            app.ui.talk(&format!("run {run:#}: {} imported; `windlass history {run:#}` shows them", words::count(new, "event")))
+            app.ui.talk(&format!("run {run:#}: {} imported; `windlass history {run:#}` shows them", words::count(new, "event")));
         }
     }
     Ok(Exit::Done)

@@ -10,6 +10,7 @@ use crate::app::App;
 use crate::books::{Books, Runs, is_interrupted};
 use crate::failure::{Exit, Outcome};
 use crate::live::Screen;
+use crate::printable::visible;
 use crate::render::list::{Item, table};
 use crate::ui::Format;
 
@@ -63,7 +64,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 /// Prints the list again whenever it changes, in place on a terminal.
 async fn watch(app: &App, args: &Args, books: &Books) -> Outcome {
     let mut screen = (app.ui.format == Format::Table && app.ui.draws && app.ui.out_width().is_some()).then(Screen::new);
-    let mut last = String::new();
+    let mut printed = String::new();
     loop {
         let list = List::read(app, args, books).await;
         let text = match app.ui.format {
@@ -72,18 +73,18 @@ async fn watch(app: &App, args: &Args, books: &Books) -> Outcome {
         };
         if let Some(screen) = &mut screen {
             let canvas = screen.canvas(&app.ui);
-            let lines: Vec<String> = text.lines().map(str::to_owned).chain(list.notes()).collect();
+            let lines: Vec<String> = text.lines().map(visible).chain(list.notes().iter().map(|note| visible(note))).collect();
             // The newest are last, and the header stays.
             let hidden = (lines.len() + 1).saturating_sub(canvas.height);
             let (header, rest) = lines.split_at(lines.len().min(1));
             screen.draw([header, &rest[hidden.min(rest.len())..]].concat());
-        } else if text != last {
+        } else if text != printed {
             match app.ui.format {
                 Format::Table => app.ui.data(&text)?,
                 Format::Json | Format::Yaml => app.ui.value(&list.rows())?,
             }
         }
-        last = text;
+        printed = text;
         if let Some(damage) = list.read.damage {
             return Err(damage.into());
         }

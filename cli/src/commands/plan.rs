@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use windlass_activities::shell::quote;
 use windlass_engine::journal::refuse_newer;
 use windlass_workflows::PlanFile;
 
@@ -69,7 +70,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         let key = SigningKey::of(&dir)?;
         let file = PlanFile::new(prepared.plan.clone(), &prepared.input, tell::who(), clock.now(), valid);
         plan_file::write(file, path, &key)?;
-        let path = path.display();
+        let path = quote(path.display());
         app.ui.talk(&format!("plan {} is in {path}, signed with your key {}", prepared.plan.digest, key.public()));
         app.ui.talk("To start it from another machine, a colleague needs that key. Send it separately from the file.");
         app.ui.talk(&format!("next: windlass start --plan {path}"));

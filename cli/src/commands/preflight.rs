@@ -27,7 +27,9 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let reading = Reading::of(&cluster, &app.ui);
     let mut report = args.workflow.preflight(&cluster, &clock).await?;
     drop(reading);
-    open.iter().for_each(|open| open.explains_checks(&mut report));
+    if let Some(open) = &open {
+        open.explains_checks(&mut report);
+    }
     match app.ui.format {
         Format::Table => app.ui.data(&render::preflight::text(&report, app.ui.out_width(), app.ui.verbose()))?,
         Format::Json | Format::Yaml => app.ui.value(&report)?,

@@ -1,189 +1,17 @@
 //! `windlass rbac`
 
-use windlass_activities::admin_ack::{AcknowledgeGate, ReadGates};
-use windlass_activities::canary::{
-    AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered, ChooseWaves, CordonNode, CreateWavePool,
-    DeleteWavePool, DrainNode, FindLeftWaves, LabelWave, ReadWave, UncordonNode, UnlabelWave,
-};
-use windlass_activities::channel::{AwaitUpdatesRetrieved, SetChannel};
-use windlass_activities::credentials::{AwaitCredentialsUpgradeable, CheckCredentialFiles, ReadCredentials, SetUpgradeableTo};
-use windlass_activities::deadline::ReadDeadlines;
-use windlass_activities::estimate::ReadEstimates;
-use windlass_activities::inventory::ReadInventory;
-use windlass_activities::kuryr::capture::CaptureKuryr;
-use windlass_activities::kuryr::delete::DeleteCloudObject;
-use windlass_activities::kuryr::detach::{DetachSubnet, RemoveSubPorts};
-use windlass_activities::kuryr::finalizers::{DeleteGatewayService, RemoveFinalizers};
-use windlass_activities::kuryr::ports::DeletePorts;
-use windlass_activities::kuryr::sweep::SweepKuryr;
-use windlass_activities::machine_health::{ListHealthChecks, PauseHealthCheck, ResumeHealthCheck};
-use windlass_activities::network::backup::BackUpNetwork;
-use windlass_activities::network::check::CheckMigration;
-use windlass_activities::network::egress::AwaitEgress;
-use windlass_activities::network::infer::InferStep;
-use windlass_activities::network::operator::{AwaitNetworkOperator, EndMigration, PrepareMigration};
-use windlass_activities::network::policies::{BackUpHostPolicies, DeleteHostPolicy};
-use windlass_activities::network::prepared::CheckPrepared;
-use windlass_activities::network::reboot::{ArmReboot, AwaitReboots, CheckServers, ReadBoots, ReadServers, RebootServer};
-use windlass_activities::network::remove::{AwaitNamespaceGone, ClearPluginSettings, DeleteNamespace};
-use windlass_activities::network::stranded::AwaitPods;
-use windlass_activities::network::switch::{AwaitMultus, SwitchPlugin};
-use windlass_activities::network::tunnels::CheckTunnels;
-use windlass_activities::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck};
-use windlass_activities::ovn::backup::BackUpDatabase;
-use windlass_activities::ovn::central::{AwaitCentralRollout, RemoveCentralPod, SetCentralMembers};
-use windlass_activities::ovn::check::CheckCentral;
-use windlass_activities::ovn::clients::{AwaitClient, ListClients, ListStalePods, RestartOvsPod, SetDatabaseAddresses};
-use windlass_activities::ovn::directory::{LookAtDirectory, MoveDirectoryAside};
-use windlass_activities::ovn::kick::KickServer;
-use windlass_activities::ovn::label::LabelNode;
-use windlass_activities::ovn::members::AwaitMembers;
-use windlass_activities::pool::{AwaitPool, ListPools, PausePool, ReleasePool, ReturnPool};
-use windlass_activities::preflight::Preflight;
-use windlass_activities::rbac::{Grantee, MIRROR, Permission, bindings, needed_for, roles_granting};
-use windlass_activities::release::{ResolveHop, ResolvePath};
-use windlass_activities::target::{CheckDisconnected, CheckRisks, ResolveTarget, SetUpstream};
-use windlass_activities::update::{AwaitControlPlane, ReadUpdateState, RequestUpdate};
-use windlass_activities::verify::{CheckHealth, FinalVerification};
-use windlass_engine::{Activity, ActivityName};
-use windlass_sim::snapshot::{KINDS, Kept, Reach};
-use windlass_workflows::{
-    CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE, OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN,
-};
+use clap::ValueEnum;
+use serde_json::{Value, json};
+use windlass_activities::lease;
+use windlass_activities::rbac::{Grantee, bindings, roles_granting};
+use windlass_workflows::EUS_UPDATE;
 
 use crate::app::App;
 use crate::failure::{Exit, Failure, Outcome};
 use crate::mirror::CLUSTER;
+use crate::render::wrap::wrap;
+use crate::roles::{self, Purpose, SNAPSHOT};
 use crate::ui::Format;
-
-/// What every update does on a cluster, its plan included. What reaches no cluster needs no permission: windows, probes, ccoctl.
-const UPDATE: [ActivityName; 46] = [
-    ReadInventory::NAME,
-    ReadEstimates::NAME,
-    Preflight::NAME,
-    CheckDisconnected::NAME,
-    SetUpstream::NAME,
-    SetChannel::NAME,
-    ListHealthChecks::NAME,
-    PauseHealthCheck::NAME,
-    ResumeHealthCheck::NAME,
-    ListNodeHealthChecks::NAME,
-    PauseNodeHealthCheck::NAME,
-    ResumeNodeHealthCheck::NAME,
-    ListPools::NAME,
-    PausePool::NAME,
-    ReleasePool::NAME,
-    ReturnPool::NAME,
-    AwaitPool::NAME,
-    ReadDeadlines::NAME,
-    ReadUpdateState::NAME,
-    AwaitUpdatesRetrieved::NAME,
-    CheckRisks::NAME,
-    RequestUpdate::NAME,
-    AwaitControlPlane::NAME,
-    ReadGates::NAME,
-    AcknowledgeGate::NAME,
-    ReadCredentials::NAME,
-    CheckCredentialFiles::NAME,
-    SetUpgradeableTo::NAME,
-    AwaitCredentialsUpgradeable::NAME,
-    CheckHealth::NAME,
-    FinalVerification::NAME,
-    ChooseWaves::NAME,
-    CreateWavePool::NAME,
-    AwaitWaveRendered::NAME,
-    LabelWave::NAME,
-    AwaitWaveFormed::NAME,
-    AwaitWaveHealthy::NAME,
-    ReadWave::NAME,
-    FindLeftWaves::NAME,
-    AdoptWave::NAME,
-    UnlabelWave::NAME,
-    AwaitWaveDissolved::NAME,
-    DeleteWavePool::NAME,
-    CordonNode::NAME,
-    UncordonNode::NAME,
-    DrainNode::NAME,
-];
-
-/// What the changes of ovn-central's members run.
-const OVN_CENTRAL: [ActivityName; 15] = [
-    CheckCentral::NAME,
-    ListClients::NAME,
-    LookAtDirectory::NAME,
-    BackUpDatabase::NAME,
-    KickServer::NAME,
-    AwaitMembers::NAME,
-    LabelNode::NAME,
-    RemoveCentralPod::NAME,
-    SetCentralMembers::NAME,
-    AwaitCentralRollout::NAME,
-    SetDatabaseAddresses::NAME,
-    AwaitClient::NAME,
-    ListStalePods::NAME,
-    RestartOvsPod::NAME,
-    MoveDirectoryAside::NAME,
-];
-
-/// What the migrations of the network run.
-const NETWORK: [ActivityName; 34] = [
-    ReadEstimates::NAME,
-    CheckMigration::NAME,
-    AwaitEgress::NAME,
-    BackUpHostPolicies::NAME,
-    DeleteHostPolicy::NAME,
-    InferStep::NAME,
-    CheckHealth::NAME,
-    BackUpNetwork::NAME,
-    PrepareMigration::NAME,
-    AwaitNetworkOperator::NAME,
-    ListPools::NAME,
-    AwaitPool::NAME,
-    CheckPrepared::NAME,
-    ListHealthChecks::NAME,
-    PauseHealthCheck::NAME,
-    ResumeHealthCheck::NAME,
-    ListNodeHealthChecks::NAME,
-    PauseNodeHealthCheck::NAME,
-    ResumeNodeHealthCheck::NAME,
-    CheckServers::NAME,
-    CheckTunnels::NAME,
-    ReadBoots::NAME,
-    ReadServers::NAME,
-    SwitchPlugin::NAME,
-    AwaitMultus::NAME,
-    ArmReboot::NAME,
-    RebootServer::NAME,
-    AwaitReboots::NAME,
-    AwaitPods::NAME,
-    EndMigration::NAME,
-    ClearPluginSettings::NAME,
-    DeleteNamespace::NAME,
-    AwaitNamespaceGone::NAME,
-    ReadEstimates::NAME,
-];
-
-/// What the migration from Kuryr runs besides.
-const KURYR: [ActivityName; 8] = [
-    CaptureKuryr::NAME,
-    RemoveFinalizers::NAME,
-    DeleteGatewayService::NAME,
-    DeleteCloudObject::NAME,
-    DetachSubnet::NAME,
-    RemoveSubPorts::NAME,
-    DeletePorts::NAME,
-    SweepKuryr::NAME,
-];
-
-/// What asks for the permissions of `windlass snapshot`.
-const SNAPSHOT: &str = "snapshot";
-
-/// Whoever connects looks first which cluster it is.
-const CONNECT: Permission =
-    Permission { verb: "get", group: "config.openshift.io", resource: "clusterversions", namespace: None };
-
-/// A cluster that is not OpenShift's is known by its namespace `kube-system`.
-const IDENTIFY: Permission = Permission { verb: "get", group: "", resource: "namespaces", namespace: None };
 
 /// Print the minimum RBAC that a workflow needs, ready for `oc apply`.
 #[derive(clap::Args)]
@@ -191,6 +19,9 @@ pub(crate) struct Args {
     /// The workflow, or `snapshot` for what `windlass snapshot` reads
     #[arg(default_value = EUS_UPDATE)]
     workflow: String,
+    /// Options that the run will use; may be repeated
+    #[arg(long, value_name = "OPTION", value_enum, value_delimiter = ',')]
+    with: Vec<With>,
     /// Add what `--mirror cluster` and `adopt --from cluster` need; other mirrors need no permissions
     #[arg(long, value_name = "cluster", value_parser = [CLUSTER], hide_possible_values = true)]
     mirror: Option<String>,
@@ -205,6 +36,34 @@ pub(crate) struct Args {
     to_serviceaccount: Vec<Grantee>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum With {
+    /// --canary
+    Canary,
+    /// --to-image, or a cluster that pulls releases from a mirror registry
+    Disconnected,
+    /// `windlass adopt-procedure`
+    AdoptProcedure,
+    /// Check the dates of signers and the cloud's root credentials; gives access to their keys
+    Secrets,
+    /// Hosts are reached over ssh: no role for that
+    Ssh,
+    /// Hosts are rebooted by OpenStack: no role for that
+    Openstack,
+}
+
+impl With {
+    fn concerns(self) -> Purpose {
+        match self {
+            Self::Canary => Purpose::Canary,
+            Self::Disconnected => Purpose::Disconnected,
+            Self::AdoptProcedure => Purpose::AdoptProcedure,
+            Self::Secrets => Purpose::Secrets,
+            Self::Ssh | Self::Openstack => Purpose::Hosts,
+        }
+    }
+}
+
 fn service_account(text: &str) -> Result<Grantee, String> {
     match text.split_once(':') {
         Some((namespace, name)) if !namespace.is_empty() && !name.is_empty() && !name.contains(':') => {
@@ -215,6 +74,16 @@ fn service_account(text: &str) -> Result<Grantee, String> {
 }
 
 impl Args {
+    fn wants(&self, purpose: Purpose) -> bool {
+        let is_named = self.with.iter().any(|with| with.concerns() == purpose);
+        match purpose {
+            Purpose::Always => true,
+            Purpose::Hosts => !is_named,
+            Purpose::Mirror => self.mirror.is_some(),
+            Purpose::Canary | Purpose::Disconnected | Purpose::AdoptProcedure | Purpose::Secrets => is_named,
+        }
+    }
+
     fn grantees(&self) -> Vec<Grantee> {
         let users = self.to_user.iter().cloned().map(Grantee::User);
         let groups = self.to_group.iter().cloned().map(Grantee::Group);
@@ -222,37 +91,39 @@ impl Args {
     }
 }
 
+/// The annotation that says what a role gives, where a comment can't go.
+const DESCRIPTION: &str = "kubernetes.io/description";
+
 pub(crate) fn run(app: &App, args: &Args) -> Outcome {
-    let needed = match args.workflow.as_str() {
-        EUS_UPDATE => of_update(&[ResolvePath::NAME, ResolveHop::NAME]),
-        CLUSTER_UPDATE => of_update(&[ResolveTarget::NAME]),
-        OVN_CENTRAL_ADD | OVN_CENTRAL_REMOVE | OVN_CENTRAL_REPLACE => {
-            needed_for(OVN_CENTRAL.iter().map(|name| name.as_str())).chain([CONNECT, IDENTIFY]).collect()
+    let workflow = &args.workflow;
+    let roles = roles::of(workflow).ok_or_else(|| {
+        let known = windlass_workflows::CATALOGUE.iter().map(|(name, _, _)| *name).collect::<Vec<_>>();
+        let message = format!("there is no workflow {workflow}; choose one of {}, {SNAPSHOT}", known.join(", "));
+        Failure::usage(message, format!("windlass rbac {}", known.first().unwrap_or(&EUS_UPDATE)))
+    })?;
+    let mut objects: Vec<Value> = Vec::new();
+    for (purpose, permissions) in roles.iter().filter(|(purpose, _)| args.wants(*purpose)) {
+        let (suffix, gives) = purpose.described();
+        for mut role in roles_granting(&format!("windlass-{workflow}{suffix}"), permissions) {
+            role["metadata"]["annotations"] = json!({DESCRIPTION: gives});
+            objects.push(role);
         }
-        SDN_TO_OVN | OVN_TO_SDN => needed_for(NETWORK.iter().map(|name| name.as_str())).chain([CONNECT]).collect(),
-        KURYR_TO_OVN => needed_for(NETWORK.iter().chain(&KURYR).map(|name| name.as_str())).chain([CONNECT]).collect(),
-        SNAPSHOT => KINDS.iter().flat_map(reads).chain([CONNECT]).collect(),
-        other => {
-            let known = windlass_workflows::CATALOGUE.iter().map(|(name, _, _)| *name).collect::<Vec<_>>();
-            let message = format!("there is no workflow {other}; choose one of {}, {SNAPSHOT}", known.join(", "));
-            return Err(Failure::usage(message, format!("windlass rbac {}", known.first().unwrap_or(&EUS_UPDATE))));
-        }
-    };
-    let of_mirror = args.mirror.iter().flat_map(|_| MIRROR);
-    let mut objects = roles_granting(needed.into_iter().chain(of_mirror));
+    }
+    if let Some(first) = objects.iter().position(|role| role["metadata"]["namespace"] == lease::NAMESPACE) {
+        // A role needs its namespace; with it in place, the run needs no right to create one.
+        objects.insert(first, json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": lease::NAMESPACE}}));
+    }
     let grantees = args.grantees();
     if !grantees.is_empty() {
         objects.extend(bindings(&objects, &grantees));
     }
-    match app.ui.format {
-        Format::Json => app.ui.value(&objects)?,
-        // What `oc apply -f -` reads.
-        Format::Table | Format::Yaml => {
-            for object in &objects {
-                app.ui.data("---\n")?;
-                app.ui.yaml(object)?;
-            }
-        }
+    print(app, &objects)?;
+    let is_left_out = |with: &&With| {
+        let purpose = with.concerns();
+        purpose != Purpose::Hosts && !args.wants(purpose) && roles.iter().any(|(known, _)| *known == purpose)
+    };
+    for option in With::value_variants().iter().filter(is_left_out).filter_map(With::to_possible_value) {
+        app.ui.talk(&format!("not included: --with {}", option.get_name()));
     }
     if grantees.is_empty() {
         app.ui.talk("these roles are not bound yet; add the bindings with --to-user, --to-group or --to-serviceaccount");
@@ -260,18 +131,17 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     Ok(Exit::Done)
 }
 
-fn of_update(own: &[ActivityName]) -> Vec<Permission> {
-    needed_for(UPDATE.iter().chain(own).map(|name| name.as_str())).collect()
-}
-
-/// What a snapshot needs for one kind of object.
-fn reads(kept: &Kept) -> Vec<Permission> {
-    let group = kept.api_version.split_once('/').map_or("", |(group, _)| group);
-    let may = |verb, namespace| Permission { verb, group, resource: kept.plural, namespace };
-    match kept.scope {
-        Reach::All | Reach::Without(_) => vec![may("list", None)],
-        Reach::Named(names) | Reach::MetadataOf(names) => {
-            names.iter().map(|(namespace, _)| may("get", Some(*namespace))).collect()
-        }
+/// What `oc apply -f -` reads.
+fn print(app: &App, objects: &[Value]) -> Result<(), Failure> {
+    if app.ui.format == Format::Json {
+        return app.ui.value(&objects);
     }
+    for object in objects {
+        app.ui.data("---\n")?;
+        for line in wrap(object["metadata"]["annotations"][DESCRIPTION].as_str().unwrap_or_default(), 100, 0) {
+            app.ui.data(&format!("# {line}\n"))?;
+        }
+        app.ui.yaml(object)?;
+    }
+    Ok(())
 }

@@ -1,11 +1,13 @@
 //! `windlass reject`
 
+use windlass_activities::shell::quote;
 use windlass_engine::control::What;
 
 use crate::app::App;
 use crate::books::Books;
 use crate::commands::approve::{confirms, only_gate};
 use crate::failure::{Exit, Outcome};
+use crate::printable::quoted;
 use crate::target::Target;
 use crate::tell;
 use crate::words;
@@ -25,18 +27,19 @@ pub(crate) struct Args {
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let books = Books::open(&app.journal()?)?;
     let Target { run, part } = Target::of(&books, args.run.as_deref(), args.gate.as_deref())?;
-    let gate = match part {
-        Some(gate) => gate,
-        None => {
-            let view = books.run(run)?.view;
-            let gate = only_gate(run, view.open_gates(), "reject")?;
-            app.ui.talk(&words::local_times(&gate.text));
-            let question = format!("Reject gate {}? This ends run {run:#} permanently. [y/N]", gate.name);
-            if !confirms(app, &question, format!("windlass reject {run:#} {}", gate.name)).await? {
-                return Ok(Exit::NeedsPerson);
-            }
-            gate.name.clone()
+    let gate = if let Some(gate) = part {
+        gate
+    } else {
+        let view = books.run(run)?.view;
+        let gate = only_gate(run, view.open_gates(), "reject")?;
+        for line in &quoted(&words::local_times(&gate.text)) {
+            app.ui.talk(line);
         }
+        let question = format!("Reject gate {}? This ends run {run:#} permanently. [y/N]", gate.name);
+        if !confirms(app, &question, format!("windlass reject {run:#} {}", quote(&gate.name))).await? {
+            return Ok(Exit::NeedsPerson);
+        }
+        gate.name.clone()
     };
     let done = format!("gate {gate} rejected");
     tell::carry_out(app, run, args.reason, What::Reject { gate }, &done).await

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use windlass_activities::Cluster;
 use windlass_activities::lease::Taking;
 use windlass_activities::windows::FindWindow;
-use windlass_engine::control::{What, record_offline};
+use windlass_engine::control::{Request, What, record_offline};
 use windlass_engine::journal::{DiskJournal, Journal as _, JournalError};
 use windlass_engine::view::{RunView, StepKind};
 use windlass_engine::{Activity as _, Clock, Json, OpenCommand, OpenRun, Registry, RunId};
@@ -19,6 +19,7 @@ use crate::clock;
 use crate::drive::{Drive, conclude};
 use crate::failure::{Exit, Failure, Kind, Outcome};
 use crate::intake;
+use crate::local_consent::warn_of_plain_http;
 use crate::mirror::{self, Mirror, MirrorArgs};
 use crate::ownership::{self, Ownership};
 use crate::procedure::{self, plan_in};
@@ -70,14 +71,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         None => None,
     };
     if let Some(owner) = worker_of(&dir).await {
-        if let Some(request) = overruled.take() {
-            let run = request.run;
-            let told = tell::tell(&dir, &clock::settings(app).clock, request).await?;
-            app.ui.talk(&format!("run {run:#}: no longer waiting for the window"));
-            told.next(app, run);
-            return Ok(Exit::Done);
-        }
-        return Err(JournalError::Locked { owner }.into());
+        return pass_on(app, &dir, overruled.ok_or(JournalError::Locked { owner })?).await;
     }
     let settings = clock::settings(app);
     let clock = settings.clock.clone();
@@ -106,6 +100,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         return named.map_or(Ok(Exit::Done), Err);
     }
     for run in willing {
+        warn_of_plain_http(&app.ui, run, &cluster);
         if let Some(request) = overruled.take() {
             record_offline(&mut journal, &request, clock.now())??;
         }
@@ -117,6 +112,15 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let driven =
         Drive { app, dir, journal, registry, clock, cluster, only, leave, ownership, jumping, stand_in, mirror }.run().await?;
     Ok(conclude(app, &driven.report.runs, driven.ending))
+}
+
+/// Hands `--now` to the worker that drives the run.
+async fn pass_on(app: &App, dir: &Path, request: Request) -> Outcome {
+    let run = request.run;
+    let told = tell::tell(dir, &clock::settings(app).clock, request).await?;
+    app.ui.talk(&format!("run {run:#}: no longer waiting for the window"));
+    told.next(app, run);
+    Ok(Exit::Done)
 }
 
 /// Brings the mirror up to date, or another one into its place, though nothing is driven.

@@ -1,10 +1,10 @@
 //! `windlass sim`
 
-use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
+use windlass_activities::shell::quote;
 use windlass_sim::{FrozenCluster, Server, SimClock};
 
 use crate::app::App;
@@ -103,8 +103,7 @@ fn introduce(app: &App, server: &Server, what: &str) -> Result<(), Failure> {
     // The other terminal may be elsewhere.
     let kubeconfig = std::path::absolute(server.kubeconfig()).map_err(|e| Failure::io("using", server.kubeconfig(), &e))?;
     let journal = kubeconfig.with_file_name("journal");
-    let quoted =
-        |path: &Path| shlex::try_quote(&path.to_string_lossy()).map_or_else(|_| path.display().to_string(), Cow::into_owned);
+    let quoted = |path: &Path| quote(path.display());
     app.ui.data(&format!("{}\n", kubeconfig.display()))?;
     app.ui.talk(&format!("{what}; Ctrl-C ends it"));
     app.ui.talk("next: paste this into another terminal");

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 use windlass_activities::whole::Served;
 use windlass_activities::{CallError, Cluster};
+use windlass_engine::secrets::scrub_value;
 use windlass_engine::{ActivityError, Clock, FailureKind};
 use windlass_sim::snapshot::{KINDS, Kept, Reach, Snapshot};
 
@@ -47,7 +48,11 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     snapshot.taken = cluster.time().to_datetime();
     snapshot.check().map_err(|what| Failure::new(Kind::Failed, format!("the snapshot is unusable: {what}"), "retry"))?;
     write(app, &snapshot)?;
-    app.ui.talk(&format!("exported {} objects of cluster {}, without secrets", snapshot.objects.len(), cluster.id()));
+    app.ui.talk(&format!(
+        "exported {} objects of cluster {}; what looks like a secret is left out",
+        snapshot.objects.len(),
+        cluster.id()
+    ));
     app.ui.talk("next: windlass rehearse --from FILE eus-update");
     Ok(Exit::Done)
 }
@@ -57,7 +62,7 @@ fn write(app: &App, snapshot: &Snapshot) -> Result<(), Failure> {
         return app.ui.value(snapshot);
     }
     app.ui.data(&format!(
-        "# The layout of a cluster, exported by windlass {} on {}. It has names, sizes and conditions, but no secrets.\n",
+        "# The layout of a cluster, exported by windlass {} on {}. It has names, sizes and conditions; what looks like a secret is left out.\n",
         snapshot.build,
         snapshot.taken.to_rfc3339_opts(chrono::SecondsFormat::Secs, true)
     ))?;
@@ -110,6 +115,9 @@ async fn read(cluster: &Cluster, kept: &Kept) -> Result<Vec<Value>, CallError> {
             }
         }
     }
+    for object in &mut objects {
+        scrub_value(object);
+    }
     Ok(objects)
 }
 
@@ -125,7 +133,7 @@ fn unreadable(kept: &Kept, error: Unread) -> Failure {
         Unread::Forbidden(permission) => Failure::new(
             Kind::Failed,
             format!("a snapshot needs the {} of the cluster, but this login may not {permission}", kept.plural),
-            "`windlass rbac eus-update` prints the permissions to ask for; nothing was changed",
+            "`windlass rbac snapshot` prints the permissions to ask for; nothing was changed",
         ),
         Unread::Failed(error) => Failure::with_advice(Kind::Failed, &error.message, "fix this and retry; nothing was changed"),
     }

@@ -8,15 +8,17 @@ use serde::Serialize;
 use windlass_activities::Cluster;
 use windlass_activities::lease::Taking;
 use windlass_engine::control::{Request, What, record_offline};
-use windlass_engine::journal::{DiskJournal, JournalError, refuse_newer};
+use windlass_engine::journal::{DiskJournal, JournalError, private, refuse_newer};
 use windlass_engine::{Clock, Json, Registry, RunId};
 use windlass_workflows::Plan;
+use windlass_workflows::local::LocalUse;
 
 use crate::app::App;
 use crate::books::worker_of;
 use crate::clock;
 use crate::drive::Drive;
 use crate::failure::{Exit, Failure, Kind, Outcome};
+use crate::local_consent::{LocalConsent, refuse_plain_http};
 use crate::mirror::{self, MirrorArgs};
 use crate::open_run;
 use crate::ownership;
@@ -39,6 +41,8 @@ pub(crate) struct Args {
     /// Plan author's public key, obtained separately; may be repeated
     #[arg(long, value_name = "KEY", requires = "plan")]
     signer: Vec<String>,
+    #[command(flatten)]
+    local: LocalConsent,
     #[command(flatten)]
     consent: Consent,
 }
@@ -65,13 +69,20 @@ pub(crate) struct Consent {
 impl Args {
     /// As if this workflow had been named that goes on with what was begun by hand.
     pub(crate) fn adopting(workflow: &Begun, consent: &Consent) -> Self {
-        Self { workflow: Some(workflow.procedure()), plan: None, signer: Vec::new(), consent: consent.clone() }
+        Self {
+            workflow: Some(workflow.procedure()),
+            plan: None,
+            signer: Vec::new(),
+            local: LocalConsent::default(),
+            consent: consent.clone(),
+        }
     }
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let dir = app.journal()?;
     refuse_newer(&dir)?;
+    private::check(&dir)?;
     let settings = clock::settings(app);
     let clock = settings.clock.clone();
     let (cluster, open) = open_run::connect(app, settings).await?;
@@ -82,16 +93,18 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         return Err(JournalError::Locked { owner }.into());
     }
     ownership::refuse_driven(app, &cluster, &dir).await?;
-    let reading = Reading::of(&cluster, &app.ui);
-    let Agreed { prepared, drift } = agree(args, &dir, &cluster, &clock).await?;
-    drop(reading);
+    let Agreed { prepared, drift } = agree(app, args, &cluster, &clock).await?;
+    refuse_plain_http(&LocalUse::of(&prepared.plan.workflow, &prepared.input), &cluster)?;
     let shown = plan::text(&prepared.plan, &prepared.outline, Layout { width: width_of_stderr(), ..Layout::default() });
-    app.ui.insist(&shown);
+    app.ui.page(&shown);
     prepared.refuse_blocked_as_printed()?;
     let approvals = prepared.approvals(args.consent.yes, &args.consent.approve)?;
     refuse_other_digest(args, &prepared.plan)?;
     if !drift.is_empty() {
-        app.ui.insist(&format!("changed since the plan was made:\n  {}", drift.join("\n  ")));
+        app.ui.insist("changed since the plan was made:");
+        for line in &drift {
+            app.ui.insist(&format!("  {line}"));
+        }
     }
     if !consents(app, args, &prepared, &drift).await? {
         app.ui.talk("nothing was changed");
@@ -182,13 +195,22 @@ struct Agreed {
 }
 
 /// From a plan file or from a workflow and its arguments; in both cases the cluster is read now.
-async fn agree(args: &Args, dir: &Path, cluster: &Arc<Cluster>, clock: &Arc<dyn Clock>) -> Result<Agreed, Failure> {
+async fn agree(app: &App, args: &Args, cluster: &Arc<Cluster>, clock: &Arc<dyn Clock>) -> Result<Agreed, Failure> {
     match (&args.plan, &args.workflow) {
-        (None, Some(workflow)) => Ok(Agreed { prepared: workflow.prepare(cluster, clock).await?, drift: Vec::new() }),
+        (None, Some(workflow)) => {
+            let _reading = Reading::of(cluster, &app.ui);
+            Ok(Agreed { prepared: workflow.prepare(cluster, clock).await?, drift: Vec::new() })
+        }
         (Some(path), None) => {
-            let trusted = [args.signer.as_slice(), &[SigningKey::of(dir)?.public()]].concat();
-            let file = plan_file::read(path, clock.now(), &trusted)?;
+            let own = SigningKey::of(&app.journal()?)?.public();
+            let file = plan_file::read(path, clock.now(), &[args.signer.as_slice(), std::slice::from_ref(&own)].concat())?;
             let input = Input::read(&file.plan.workflow, &plan_file::input(&file)?)?;
+            // Planning already contacts what the input names. Plans of earlier versions did not show it to their author.
+            let uses = input.local_use()?.lines();
+            if file.signer() != Some(&own) || file.plan.local != uses {
+                args.local.require(&app.ui, &format!("The plan in {}", path.display()), &uses).await?;
+            }
+            let _reading = Reading::of(cluster, &app.ui);
             let prepared = procedure::prepare(input, cluster, clock).await?;
             let drift = file.plan.drift(&prepared.plan);
             Ok(Agreed { prepared, drift })
@@ -221,8 +243,8 @@ async fn consents(app: &App, args: &Args, prepared: &Prepared, drift: &[String])
     }
     if app.ui.asks {
         // The plan may have scrolled away.
-        let question = format!("{}Start this run? [y/N]", essentials::text(plan, &prepared.outline));
-        return Ok(app.ui.agrees(&question).await);
+        app.ui.page(essentials::text(plan, &prepared.outline).trim_end());
+        return Ok(app.ui.agrees("Start this run? [y/N]").await);
     }
     if drift.is_empty() { Err(unasked(plan, std::env::args())) } else { Err(drifted(args, drift, plan)) }
 }

@@ -41,7 +41,7 @@ pub(crate) async fn print(app: &App, run: &str) -> Outcome {
     let found = Found::look(app, run).await?;
     let standing = found.standing();
     match app.ui.format {
-        Format::Table => app.ui.data(&standing.text(&app.ui))?,
+        Format::Table => app.ui.styled(&standing.text(&app.ui))?,
         Format::Json | Format::Yaml => app.ui.value(&standing.object())?,
     }
     found.done()

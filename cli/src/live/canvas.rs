@@ -2,6 +2,7 @@
 
 use console::Style;
 
+use crate::printable::visible;
 use crate::render::wrap::fit;
 use crate::ui::Ui;
 
@@ -36,7 +37,8 @@ impl Canvas {
 
     /// `left … right` on one line; what does not fit of the left is cut.
     pub(super) fn row(&self, left: &str, right: &str, style: &Style) -> String {
-        let left = console::truncate_str(left, self.room(right), "…");
+        let left = visible(&left.replace('\n', " "));
+        let left = console::truncate_str(&left, self.room(right), "…");
         self.spread(&left, right, style)
     }
 

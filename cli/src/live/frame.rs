@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use console::Style;
 use windlass_activities::condition::Severity;
 use windlass_engine::view::{RunStatus, StepKind, StepState, StepView};
 use windlass_engine::{OpenRun, Timestamp};
@@ -164,7 +165,7 @@ fn rollouts(situation: &Situation<'_>, canvas: &Canvas, room: usize) -> Vec<Stri
         let table = |rows: usize| rollout::table(&pool, situation.now, Some(canvas.width.saturating_sub(3)), rows);
         let whole = table(usize::MAX);
         let table = if whole.len() <= room { whole } else { table(room.saturating_sub(3)) };
-        lines.extend(table.into_iter().take(room).map(|line| format!("   {line}")));
+        lines.extend(table.into_iter().take(room).map(|line| canvas.row(&format!("   {line}"), "", &Style::new())));
     }
     lines
 }

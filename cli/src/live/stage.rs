@@ -179,7 +179,9 @@ impl<'a> Stage<'a> {
         self.quiet = true;
         self.catch_up();
         self.quiet = false;
-        std::mem::take(&mut self.earlier).iter().for_each(|progress| self.progress(progress));
+        for progress in &std::mem::take(&mut self.earlier) {
+            self.progress(progress);
+        }
         loop {
             self.notify();
             self.ask_if_needed();
@@ -189,13 +191,13 @@ impl<'a> Stage<'a> {
                 break;
             }
             tokio::select! {
-                heard = feed.next() => match heard {
-                    Some(heard) => self.hear(heard),
-                    None => {
+                heard = feed.next() => {
+                    let Some(heard) = heard else {
                         self.catch_up();
                         break;
-                    }
-                },
+                    };
+                    self.hear(heard);
+                }
                 done = ended(&mut worker) => {
                     self.drain(&mut feed);
                     self.finish();

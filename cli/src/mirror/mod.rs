@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use windlass_activities::Cluster;
+use windlass_activities::shell::quote;
 use windlass_engine::Clock;
 use windlass_engine::journal::DiskJournal;
 use windlass_engine::mirror::{Barrier, Demand, Follower, MirrorWatch, Selection};
@@ -163,7 +164,8 @@ impl Mirror {
         let message = format!("mirror {target}: {why}");
         if state.refused {
             self.stop();
-            let next = format!("take over its runs with `windlass adopt --from {target}`, or use another mirror with --mirror");
+            let next =
+                format!("take over its runs with `windlass adopt --from {}`, or use another mirror with --mirror", quote(target));
             return Err(Failure::new(Kind::Failed, message, next));
         }
         if args.mirror.is_some() {

@@ -1,12 +1,12 @@
 //! What is remembered of mirrors beside the journal, in `mirror.json`.
 
 use std::collections::BTreeMap;
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use windlass_engine::journal::private;
 use windlass_engine::mirror::MirrorState;
 
 use super::{CLUSTER, NONE};
@@ -83,7 +83,7 @@ impl Remembered {
 
     pub(super) fn save(&self, dir: &Path) -> io::Result<()> {
         let (path, new) = (dir.join(FILE), dir.join("mirror.json.new"));
-        let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
+        let mut file = private::create(&new)?;
         file.write_all(&serde_json::to_vec(self)?)?;
         file.sync_all()?;
         fs::rename(&new, &path)?;

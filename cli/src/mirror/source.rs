@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use windlass_activities::Cluster;
 use windlass_activities::mirror::read_cluster;
+use windlass_activities::shell::quote;
 use windlass_engine::mirror::{Adoptable, MirrorError, adoptable, read_directory};
 
 use super::CLUSTER;
@@ -41,7 +42,7 @@ impl Source {
     }
 
     fn unusable(&self, error: &MirrorError) -> Failure {
-        let name = self.name();
+        let name = quote(self.name());
         match (self, error) {
             (Self::Directory(_), MirrorError::Trouble(why)) => Failure::new(
                 Kind::Failed,

@@ -125,7 +125,7 @@ async fn each_event_calls_once() {
 async fn a_drain_that_hangs_calls_once() {
     let mut scene = Scene::new();
     scene.happens(wait(0));
-    let mut says = |scene: &mut Scene, severity, text: &str| {
+    let says = |scene: &mut Scene, severity, text: &str| {
         let since = Some(Timestamp::from_micros(0));
         let finding = Finding { severity, text: text.to_owned(), since, look: None, remedy: None };
         let details = Json::of(&WaitReport { findings: vec![finding], ..WaitReport::default() }).unwrap();

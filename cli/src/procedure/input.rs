@@ -4,10 +4,12 @@ use windlass_activities::PoolName;
 use windlass_activities::estimate::Estimates;
 use windlass_activities::windows::Calendar;
 use windlass_engine::foresee::{Deed, Foresight};
+use windlass_engine::secrets::scrub;
 use windlass_engine::{Json, Timestamp};
 use windlass_workflows::cluster_update::ClusterUpdate;
 use windlass_workflows::eus_update::EusUpdate;
 use windlass_workflows::kuryr_to_ovn::KuryrMigration;
+use windlass_workflows::local::LocalUse;
 use windlass_workflows::network_migration::NetworkMigration;
 use windlass_workflows::ovn_central::{OvnCentralAdd, OvnCentralRemove, OvnCentralReplace, Pins};
 use windlass_workflows::{
@@ -18,6 +20,7 @@ use windlass_workflows::{
 use super::network::refuse_way_back;
 use super::terms::refuse_missing_programs;
 use crate::failure::{Failure, Kind};
+use crate::roles::Purpose;
 
 /// The input of a run.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -91,6 +94,35 @@ impl Input {
             Self::FromKuryr(input) => Json::of(input),
         };
         written.map_err(|e| Failure::new(Kind::Failed, format!("the input can't be written as JSON: {e}"), "plan again"))
+    }
+
+    /// The role that its options need and that planning does not use.
+    pub(super) fn extra_role(&self) -> Option<Purpose> {
+        match self {
+            Self::Eus(EusUpdate { terms, .. }) | Self::Cluster(ClusterUpdate { terms, .. }) => {
+                terms.canary.as_ref().map(|_| Purpose::Canary)
+            }
+            Self::Remove(OvnCentralRemove { terms, .. })
+            | Self::Add(OvnCentralAdd { terms, .. })
+            | Self::Replace(OvnCentralReplace { terms, .. }) => terms.access.is_none().then_some(Purpose::Hosts),
+            Self::ToOvn(migration) | Self::ToSdn(migration) | Self::FromKuryr(KuryrMigration { migration, .. }) => {
+                migration.reboot_by.is_daemon().then_some(Purpose::Hosts)
+            }
+        }
+    }
+
+    /// What it does on this machine.
+    pub(crate) fn local_use(&self) -> Result<LocalUse, Failure> {
+        Ok(LocalUse::of(self.workflow(), &self.json()?))
+    }
+
+    /// An input is recorded as it is, and would not work with its secrets replaced.
+    pub(super) fn refuse_secrets(&self) -> Result<(), Failure> {
+        let Some(line) = self.local_use()?.lines().into_iter().find(|line| scrub(line) != *line) else { return Ok(()) };
+        Err(Failure::usage(
+            format!("this would put a secret into the plan and the journal: {}", scrub(&line)),
+            "leave it out; a probe can read it from url_file or token_file, a command from a file or its environment",
+        ))
     }
 
     /// What was settled for an update besides where it goes.

@@ -152,7 +152,7 @@ impl Procedure {
 
     /// The run's input as far as the arguments tell it.
     pub(crate) fn input(&self) -> Result<Input, Failure> {
-        match self {
+        let input = match self {
             Self::EusUpdate(args) => args.input().map(Input::Eus),
             Self::ClusterUpdate(args) => args.input().map(Input::Cluster),
             Self::OvnCentralRemove(args) => args.removal().map(Input::Remove),
@@ -161,7 +161,9 @@ impl Procedure {
             Self::SdnToOvn(args) => args.migration().map(Input::ToOvn),
             Self::OvnToSdn(args) => args.migration().map(Input::ToSdn),
             Self::KuryrToOvn(args) => args.migration().map(Input::FromKuryr),
-        }
+        }?;
+        input.refuse_secrets()?;
+        Ok(input)
     }
 
     /// Which products on top of the platform a person wants to be asked about, if they said so.

@@ -9,7 +9,7 @@ use windlass_activities::network::check::MigrationReport;
 use windlass_activities::ovn::check::CentralReport;
 use windlass_activities::preflight::{Check, CheckVerdict, PreflightReport};
 use windlass_activities::target::check_address;
-use windlass_activities::{Cluster, ConnectError, Connection, Settings, cluster_name};
+use windlass_activities::{Cluster, ConnectError, Connection, PlainHttp, Settings, cluster_name};
 use windlass_engine::foresee::Unforeseeable;
 use windlass_engine::{Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, Json, Registry, RunId};
 use windlass_workflows::Plan;
@@ -22,6 +22,7 @@ use crate::failure::{Failure, Kind};
 use crate::left_paused::left_paused;
 use crate::ownership;
 use crate::procedure::{Input, Procedure};
+use crate::roles;
 
 /// A plan, and the input of the run that carries it out.
 pub(crate) struct Prepared {
@@ -54,7 +55,7 @@ impl Procedure {
         let layered = (!self.names_layered()).then(|| inventory.layered.clone());
         input.settle(clock.now(), estimates, layered);
         input.take_over(cluster.left_paused());
-        let prepared = plan_for(input, &inventory, cluster, clock).await?;
+        let prepared = Box::pin(plan_for(input, &inventory, cluster, clock)).await?;
         self.refuse_other_release(&prepared.outline)?;
         Ok(prepared)
     }
@@ -100,7 +101,7 @@ pub(crate) async fn prepare(input: Input, cluster: &Arc<Cluster>, clock: &Arc<dy
         Some(_) => Survey { cluster, clock }.at(ReadInventory {}).await?,
         None => Inventory::default(),
     };
-    plan_for(input, &inventory, cluster, clock).await
+    Box::pin(plan_for(input, &inventory, cluster, clock)).await
 }
 
 async fn plan_for(
@@ -130,10 +131,23 @@ async fn plan_for(
         inventory,
         estimates: &estimates,
         calendar: asked.calendar(),
-        notes: Vec::new(),
+        notes: asked
+            .local_use()?
+            .check_transport(cluster.plain_http())
+            .err()
+            .map(|why| format!("probes: {why}"))
+            .into_iter()
+            .collect(),
         registry: &registry,
     };
-    let plan = plan(&found);
+    let mut plan = plan(&found);
+    if let Some(role) = asked.extra_role() {
+        match roles::missing(cluster, workflow, role).await {
+            Ok(blocker) => plan.blockers.extend(blocker),
+            Err(error) => plan.warnings.push(format!("permissions: not checked: {error}")),
+        }
+        plan.digest = plan.digest_of_content();
+    }
     let outline = Outline { cluster_name: cluster_name(cluster).await, ..outline(&found, &plan) };
     Ok(Prepared { plan, outline, input, revision: registry.revision(workflow).unwrap_or(1) })
 }
@@ -256,7 +270,10 @@ pub(crate) const COPIES: &str = "copies";
 /// Connects to the cluster that the command line names.
 pub(crate) async fn connect(app: &App, settings: Settings) -> Result<Arc<Cluster>, Failure> {
     let connection = Connection { kubeconfig: app.global.kubeconfig.clone(), context: app.global.context.clone() };
-    let cluster = Cluster::connect_with(&connection, settings).await?;
+    let cluster = Cluster::connect_with(&connection, settings).await?.allowing(PlainHttp(app.global.allow_http.clone()));
+    if connection.is_unverified() {
+        app.ui.talk("warning: the kubeconfig does not verify the API server (insecure-skip-tls-verify, or http://)");
+    }
     // Without a place for a journal there is nothing of ours on any cluster.
     if let Ok(dir) = app.journal()
         && let Some(us) = ownership::known(&dir)?

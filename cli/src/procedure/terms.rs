@@ -9,7 +9,9 @@ use windlass_activities::credentials::CredentialsSpec;
 use windlass_activities::estimate::{Estimates, Spread};
 use windlass_activities::health::HealthProbes;
 use windlass_activities::preflight::{AcceptedCheck, acceptable};
+use windlass_activities::shell;
 use windlass_engine::Json;
+use windlass_engine::secrets::scrub;
 use windlass_workflows::Terms;
 
 use crate::calendar_args::CalendarArgs;
@@ -113,7 +115,11 @@ impl TermsArgs {
                     format!("{command} --reason 'why it is safe here'"),
                 ));
             };
-            accepted.extend(checks.into_iter().map(|check| AcceptedCheck { check, reason: reason.clone(), by: tell::who() }));
+            accepted.extend(checks.into_iter().map(|check| AcceptedCheck {
+                check,
+                reason: scrub(reason).into_owned(),
+                by: tell::who(),
+            }));
         }
         accepted.dedup();
         Ok(accepted)
@@ -159,9 +165,7 @@ pub(crate) fn typed(mut words: impl Iterator<Item = String>) -> String {
     let program = words.next().unwrap_or_default();
     let program =
         Path::new(&program).file_name().map_or_else(|| "windlass".to_owned(), |name| name.to_string_lossy().into_owned());
-    let is_plain = |word: &str| !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_=./:,@%+".contains(c));
-    let quoted = words.map(|word| if is_plain(&word) { word } else { format!("'{}'", word.replace('\'', r"'\''")) });
-    std::iter::once(program).chain(quoted).collect::<Vec<_>>().join(" ")
+    shell::join(std::iter::once(program).chain(words))
 }
 
 /// A run may be resumed from another directory.

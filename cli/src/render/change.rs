@@ -18,6 +18,13 @@ pub(crate) fn with_way_back(change: &HeldChange) -> Vec<String> {
     lines
 }
 
+/// The same for a run that has ended.
+pub(crate) fn not_reverted(change: &HeldChange) -> Vec<String> {
+    let mut lines = with_way_back(change);
+    lines[0].insert_str(0, "not reverted: ");
+    lines
+}
+
 /// The texts of workflows say `X is so. To revert it by hand, …: COMMAND`; those of earlier builds `X is so; by hand: COMMAND`.
 fn split(text: &str) -> (&str, Option<(&str, &str)>) {
     let parted = text.split_once(". To ").map(|(what, _)| what).or_else(|| text.split_once("; by hand: ").map(|(what, _)| what));

@@ -3,6 +3,7 @@
 use serde::Serialize;
 use windlass_engine::{Event, OpenCommand, OpenRun, Record, Registry, RunId, Scrutiny, replay_with};
 
+use crate::printable::visible;
 use crate::render::columns::columns;
 
 /// What this build would do with a run; a public contract.
@@ -88,7 +89,8 @@ fn lacks(state: &OpenRun, registry: &Registry) -> Vec<String> {
 pub(crate) fn table(verdicts: &[Verdict], width: Option<usize>) -> String {
     let header = ["RUN", "WORKFLOW", "REVISION", "HERE", "BUILD", "EVENTS", "RESULT"].map(str::to_owned);
     let rows: Vec<[String; 7]> = std::iter::once(header).chain(verdicts.iter().map(cells)).collect();
-    let messages = verdicts.iter().filter_map(|verdict| verdict.message.as_ref()).map(|message| format!("\n{message}\n"));
+    let messages =
+        verdicts.iter().filter_map(|verdict| verdict.message.as_ref()).map(|message| format!("\n{}\n", visible(message)));
     columns(&rows, width) + &messages.collect::<String>()
 }
 

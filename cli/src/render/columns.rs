@@ -1,7 +1,11 @@
 //! Rows of cells under one another.
 
+use crate::printable::visible;
+
 /// Each column as wide as its widest cell. On a terminal no line is longer than it is wide.
 pub(crate) fn columns<const N: usize>(rows: &[[String; N]], width: Option<usize>) -> String {
+    let flat = |cell: &String| visible(&cell.replace('\n', " "));
+    let rows: Vec<[String; N]> = rows.iter().map(|row| row.each_ref().map(flat)).collect();
     let widths: [usize; N] =
         std::array::from_fn(|column| rows.iter().map(|row| console::measure_text_width(&row[column])).max().unwrap_or(0));
     let line = |row: &[String; N]| {

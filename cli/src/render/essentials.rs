@@ -6,6 +6,7 @@ use windlass_activities::windows::{Blackout, Calendar, Slot};
 use windlass_workflows::Plan;
 use windlass_workflows::outline::Outline;
 
+use crate::printable::{GUTTER, LONGEST};
 use crate::words::{self, Lines as _};
 
 /// `eus-update of cluster harbour-k8l84 from 4.16.21 to 4.18.5`
@@ -61,10 +62,28 @@ fn blackout(closed: &Blackout) -> String {
 /// What stands right above the question, when the plan has scrolled away.
 pub(crate) fn text(plan: &Plan, outline: &Outline) -> String {
     let mut text = String::new();
-    text.line(format!("\n{}", title(plan, outline)));
+    text.line(title(plan, outline));
     text.line(summary(outline));
     for (label, entry) in plan.calendar.iter().flat_map(calendar) {
         text.line(format!("{label}: {entry}"));
+    }
+    if !plan.local.is_empty() {
+        text.line("on this machine:");
+        text.push_str(&local(&plan.local));
+    }
+    text
+}
+
+/// What a run does on this machine. Never cut: the end of a long command could hide anything.
+pub(crate) fn local(uses: &[String]) -> String {
+    let mut text = String::new();
+    for line in uses {
+        let letters: Vec<char> = line.chars().collect();
+        // A character that is spelled out takes up to ten.
+        for (number, part) in letters.chunks(LONGEST / 16).enumerate() {
+            let part = String::from_iter(part).replace('\n', "\\n");
+            text.line(format!("  {}{part}", if number == 0 { "" } else { GUTTER }));
+        }
     }
     text
 }

@@ -1,5 +1,6 @@
 //! Why a run does not move: the cause first, then the evidence and the ways on.
 
+use windlass_activities::shell::quote;
 use windlass_engine::view::{GateView, RunStatus, StepKind, StepState};
 use windlass_engine::{RunEnd, Timestamp};
 
@@ -31,7 +32,9 @@ impl Answer {
         }
         lines.extend(self.options.iter().flat_map(|line| options::lay_out(line, inner)).map(|line| format!("  {line}")));
         let mut text = String::new();
-        lines.into_iter().for_each(|line| text.line(line));
+        for line in lines {
+            text.line(line);
+        }
         text
     }
 }
@@ -109,11 +112,11 @@ fn at_gates(standing: &Standing<'_>) -> Answer {
     let (mut evidence, mut options, mut names) = (Vec::new(), Vec::new(), Vec::new());
     for gate in standing.view.open_gates() {
         names.push(gate.name.clone());
-        evidence.extend(gate.text.lines().map(str::to_owned));
+        evidence.push(gate.text.clone());
         evidence.push(format!("gate {} opened at {}", gate.name, gate.opened_at.map(words::moment).unwrap_or_default()));
         evidence.push(format!("digest of that text: {}", gate.digest()));
-        options.push(format!("windlass approve {run:#} {} --digest {} --reason '…'", gate.name, gate.digest()));
-        options.push(format!("windlass reject {run:#} {} --reason '…'    ends the run", gate.name));
+        options.push(format!("windlass approve {run:#} {} --digest {} --reason '…'", quote(&gate.name), gate.digest()));
+        options.push(format!("windlass reject {run:#} {} --reason '…'    ends the run", quote(&gate.name)));
     }
     evidence.extend(decisions(standing));
     if standing.worker.is_none() {
@@ -143,8 +146,7 @@ fn ended(standing: &Standing<'_>, end: &RunEnd) -> Answer {
         RunEnd::Cancelled(_) if error == "cancelled" => format!("Cancelled at {at}."),
         RunEnd::Cancelled(_) => format!("Cancelled at {at}: {error}"),
     };
-    let held = standing.view.state.held.values().map(|held| format!("not reverted: {}", change::with_way_back(held).join("\n")));
-    let evidence = held.flat_map(|lines| lines.lines().map(str::to_owned).collect::<Vec<_>>()).collect();
+    let evidence = standing.view.state.held.values().flat_map(change::not_reverted).collect();
     let again = again.map(|command| format!("{command}    continues with the pools that are still paused"));
     let options = again.into_iter().chain([format!("windlass history {run:#}    shows every step")]).collect();
     Answer { headline, evidence, options }

@@ -59,8 +59,8 @@ pub(crate) fn text(leftovers: &[Leftover]) -> String {
     for leftover in leftovers {
         if last != Some(leftover.run) {
             let cluster = leftover.cluster.as_ref().map(|id| format!(", cluster {id}")).unwrap_or_default();
-            let gap = if last.is_none() { "" } else { "\n" };
-            text.line(format!("{gap}{:#}  {}, {}{cluster}", leftover.run, leftover.workflow, leftover.state));
+            text.push_str(if last.is_none() { "" } else { "\n" });
+            text.line(format!("{:#}  {}, {}{cluster}", leftover.run, leftover.workflow, leftover.state));
             text.line(format!("  {}", leftover.who_reverts()));
             last = Some(leftover.run);
         }

@@ -74,13 +74,13 @@ pub(crate) fn step(run: &OpenRun) -> Option<String> {
 
 /// How a run stands, in one word for people: also whether a worker drives it.
 pub(crate) fn state(run: &OpenRun, worker: Option<&LockOwner>) -> &'static str {
-    match RunStatus::of(run) {
-        status if status.is_end() => status.as_str(),
-        _ if run.parked.is_none() && run.paused.is_some() => "paused",
-        _ if is_interrupted(run, worker) => "interrupted",
-        _ if run.cancelling => "cancelling",
-        status => status.as_str(),
-    }
+    let status = RunStatus::of(run);
+    let special = [
+        (run.parked.is_none() && run.paused.is_some(), "paused"),
+        (is_interrupted(run, worker), "interrupted"),
+        (run.cancelling, "cancelling"),
+    ];
+    special.into_iter().find(|(applies, _)| *applies && !status.is_end()).map_or(status.as_str(), |(_, word)| word)
 }
 
 /// A step column wider than this makes lines that nobody reads.

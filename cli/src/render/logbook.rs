@@ -11,11 +11,12 @@ use windlass_engine::{
 };
 use windlass_workflows::{Override, WINDOW_SIGNAL};
 
+use crate::printable::{Printable, visible};
 use crate::procedure;
 use crate::render::change;
 use crate::render::result::result;
 use crate::ui::Ui;
-use crate::words::{self, Lines as _};
+use crate::words;
 
 /// Turns records into lines, in order. Remembers only what is open.
 pub(crate) struct Logbook {
@@ -47,7 +48,7 @@ struct Open {
 pub(crate) struct Entry {
     /// The day and its zone.
     day: String,
-    text: String,
+    text: Printable,
 }
 
 /// How a line is coloured.
@@ -93,15 +94,15 @@ impl Logbook {
 
     /// The lines of a record, each ended; a new day gets a line of its own. Nothing if it says nothing to people.
     pub(crate) fn lines(&mut self, record: &Record) -> String {
-        self.entry(record).map(|entry| self.dated(entry)).unwrap_or_default()
+        self.entry(record).map(|entry| self.dated(entry).to_string()).unwrap_or_default()
     }
 
     /// An entry as it is printed behind the ones before it.
-    pub(crate) fn dated(&mut self, Entry { day, text }: Entry) -> String {
+    pub(crate) fn dated(&mut self, Entry { day, text }: Entry) -> Printable {
         if self.day.as_ref() == Some(&day) {
             return text;
         }
-        let heading = format!("{}\n{text}", self.styles.dim.apply_to(format!("── {day} ──")));
+        let heading = Printable::default().styled(&format!("── {day} ──"), &self.styles.dim).plain("\n").then(&text);
         self.day = Some(day);
         heading
     }
@@ -110,8 +111,7 @@ impl Logbook {
     pub(crate) fn entry(&mut self, record: &Record) -> Option<Entry> {
         let began = *self.began.get_or_insert(record.at);
         let (tone, said) = self.say(record)?;
-        let said = words::local_times(&said);
-        let mut text = String::new();
+        let said = visible(&words::local_times(&said));
         let style = match tone {
             Tone::Plain => &Style::new(),
             Tone::Dim => &self.styles.dim,
@@ -122,10 +122,10 @@ impl Logbook {
         let mut said = said.lines();
         let first = said.next().unwrap_or_default();
         let elapsed = words::elapsed(record.at.since(began));
-        let margin = self.styles.dim.apply_to(format!("{}  {elapsed:>10}", words::clock(record.at)));
-        text.line(format!("{margin}  {}", style.apply_to(first)));
+        let margin = format!("{}  {elapsed:>10}", words::clock(record.at));
+        let mut text = Printable::default().styled(&margin, &self.styles.dim).plain("  ").styled(first, style).plain("\n");
         for more in said {
-            text.line(format!("{:INDENT$}  {}", "", more.trim_end()));
+            text = text.plain(&format!("{:INDENT$}{}\n", "", more.trim_end()));
         }
         Some(Entry { day: format!("{} {}", words::day(record.at), words::zone(record.at)), text })
     }
@@ -223,7 +223,7 @@ impl Logbook {
                 let (summary, took) = self.close_well(command.0, record.at)?;
                 let attempts = if *attempt > 1 { format!(", attempt {attempt}") } else { String::new() };
                 let found = evidence.as_ref().map(|seen| format!("\nconfirmed by the cluster: {seen}")).unwrap_or_default();
-                let troubles = held_up(output).into_iter().map(|line| format!("\n{line}")).collect::<String>();
+                let troubles = held_up(output).iter().flat_map(|line| ["\n", line]).collect::<String>();
                 (Tone::Good, format!("done: {summary} ({took}{attempts}){found}{troubles}"))
             }
             Event::ActivityRetryScheduled { command, attempt, error, due_at } => {

@@ -28,7 +28,7 @@ fn reason(why: &ParkReason) -> Vec<String> {
             "windlass does not repeat the step until that is clear.".to_owned(),
         ],
         ParkReason::Nondeterminism { message } | ParkReason::Unsupported { message } => {
-            message.lines().map(str::to_owned).collect()
+            vec![message.clone()]
         }
     }
 }

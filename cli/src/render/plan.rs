@@ -8,6 +8,7 @@ use windlass_engine::{Effect, RunId, Timestamp};
 use windlass_workflows::outline::Outline;
 use windlass_workflows::{PlacedStep, Plan, PlannedStep};
 
+use crate::printable::visible;
 use crate::render::{calendar, essentials};
 use crate::words::{self, Lines as _};
 
@@ -39,7 +40,7 @@ pub(crate) struct Layout {
 /// The plan as it is read before a yes.
 pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
     let width = layout.width.map_or(usize::MAX, |width| width.max(NARROWEST));
-    let mut text = format!("plan: {}\n{}\n\n", essentials::title(plan, outline), essentials::summary(outline));
+    let mut text = format!("plan: {}\n{}\n\n", visible(&essentials::title(plan, outline)), essentials::summary(outline));
     draw_facts(&mut text, plan, outline, width);
     if layout.in_full {
         draw_resolved(&mut text, plan);
@@ -63,6 +64,10 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
         if plan.restores.iter().any(|change| change.starts_with("pool ")) {
             text.line("  If the run ends early, pools whose nodes would reboot stay paused.");
         }
+    }
+    if !plan.local.is_empty() {
+        text.push_str("\non this machine\n");
+        text.push_str(&essentials::local(&plan.local));
     }
     if !plan.reckoned_from.is_empty() {
         text.push_str("\nestimates\n");
@@ -256,7 +261,7 @@ fn without_command(change: &str) -> &str {
 fn add_wrapped(text: &mut String, mark: &str, paragraph: &str, width: usize) {
     let hang = mark.chars().count();
     let (mut line, mut used) = (mark.to_owned(), hang);
-    for word in paragraph.split_whitespace() {
+    for word in visible(paragraph).split_whitespace() {
         let length = word.chars().count();
         if used > hang && used + 1 + length > width {
             text.line(std::mem::replace(&mut line, " ".repeat(hang)));

@@ -5,6 +5,7 @@ use std::time::Duration;
 use windlass_activities::drain::PredictedDrain;
 use windlass_activities::preflight::{Check, CheckVerdict, PreflightReport};
 
+use crate::printable::{quoted, visible};
 use crate::words::{self, Lines as _};
 
 /// Where nothing says how wide the reader's screen is.
@@ -25,7 +26,9 @@ pub(crate) fn text(report: &PreflightReport, width: Option<usize>, verbose: bool
     }
     let passed: Vec<&Check> = report.checks.iter().filter(|check| check.verdict == CheckVerdict::Pass).collect();
     if verbose {
-        passed.iter().for_each(|check| add_passed(&mut text, check, width));
+        for check in &passed {
+            add_passed(&mut text, check, width);
+        }
     }
     add_count(&mut text, passed.len(), report.checks.len(), verbose);
     add_drains(&mut text, &report.drains, width);
@@ -72,7 +75,7 @@ fn add_passed(text: &mut String, check: &Check, width: usize) {
 fn add_evidence(text: &mut String, evidence: &str, width: usize) {
     let (paragraph, table) = evidence.split_once('\n').unwrap_or((evidence, ""));
     add_wrapped(text, paragraph, "- ", width);
-    for row in table.lines() {
+    for row in quoted(table) {
         text.line(format!("{:INDENT$}  {row}", ""));
     }
 }
@@ -87,7 +90,7 @@ fn wrapped(paragraph: &str, indent: usize, mark: &str, width: usize) -> String {
     let mut text = String::new();
     let mut line = format!("{:indent$}{mark}", "");
     let mut used = hang;
-    for word in paragraph.split_whitespace() {
+    for word in visible(paragraph).split_whitespace() {
         let length = word.chars().count();
         if used > hang && used + 1 + length > width {
             text.line(std::mem::replace(&mut line, " ".repeat(hang)));
@@ -112,8 +115,9 @@ fn add_drains(text: &mut String, drains: &[PredictedDrain], width: usize) {
     let troubled: Vec<&PredictedDrain> = drains.iter().filter(|drain| !drain.blockers.is_empty()).collect();
     let longest = Duration::from_secs(drains.iter().map(|drain| drain.seconds).max().unwrap_or(0));
     let easy = drains.len() - troubled.len();
+    text.push('\n');
     text.line(format!(
-        "\ndrains: {easy} of {} without problems, the slowest takes about {}",
+        "drains: {easy} of {} without problems, the slowest takes about {}",
         words::count(drains.len(), "node"),
         words::duration(longest)
     ));

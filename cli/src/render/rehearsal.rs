@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::Serialize;
+use windlass_activities::shell::quote;
 use windlass_engine::RunEnd;
 use windlass_engine::view::{RunStatus, RunView, StepKind, StepState};
 use windlass_sim::Sim;
@@ -197,7 +198,7 @@ impl Rehearsal {
             text.line(format!("updates requested: {}", self.updates_asked_for.join(", then ")));
         }
         text.push_str(&self.verdict());
-        let dir = self.journal.display();
+        let dir = quote(self.journal.display());
         text.line(format!("journal: {} at {dir}", words::count(usize::try_from(self.events).unwrap_or(usize::MAX), "event")));
         text.line(format!("  windlass --journal {dir} history"));
         text

@@ -1,6 +1,7 @@
 //! What a run came to, as a sentence: the reports of workflows are made for programs.
 
 use serde_json::Value;
+use windlass_activities::shell::quote;
 use windlass_engine::Json;
 
 /// `4.16.11 to 4.18.5`, from a report or from what a workflow of an earlier build returned; `None` if there is nothing to say.
@@ -19,8 +20,20 @@ pub(crate) fn result(output: &Json) -> Option<String> {
 
 /// What ended a run, and the command that continues with what is left, which workflows put on a line of its own.
 pub(crate) fn way_on(error: &str) -> (String, Option<&str>) {
-    let (again, rest): (Vec<&str>, Vec<&str>) = error.lines().partition(|line| line.starts_with("To continue "));
-    (rest.join("\n"), again.first().and_then(|line| line.split_once(": ")).map(|(_, command)| command))
+    // The error may quote the cluster: only a command that shows a plan and asks is passed on as advice.
+    let is_start = |command: &&str| match command.split(' ').collect::<Vec<_>>()[..] {
+        ["windlass", "start", "eus-update" | "cluster-update", "--to" | "--to-image", target] => quote(target) == target,
+        _ => false,
+    };
+    let mut lines: Vec<&str> = error.lines().collect();
+    let found = lines.iter().enumerate().rev().find_map(|(place, line)| {
+        let (_, command) = line.strip_prefix("To continue ")?.split_once(": ")?;
+        Some(command).filter(is_start).map(|command| (place, command))
+    });
+    if let Some((place, _)) = found {
+        lines.remove(place);
+    }
+    (lines.join("\n"), found.map(|(_, command)| command))
 }
 
 /// A release by its version, members by their addresses, anything else as it is called.
@@ -41,6 +54,7 @@ mod tests {
 
     #[test]
     fn the_way_on_is_a_command_of_its_own() {
+        assert_eq!(way_on("degraded\nTo continue now: windlass start eus-update --to $(id)").1, None);
         let error = "ana rejected gate go\nTo continue with the pools that are still paused: windlass start eus-update --to 4.18";
         assert_eq!(way_on(error), ("ana rejected gate go".to_owned(), Some("windlass start eus-update --to 4.18")));
         assert_eq!(way_on("the graph moved"), ("the graph moved".to_owned(), None));

@@ -3,11 +3,13 @@
 use console::Style;
 use serde::Serialize;
 use serde_json::{Value, json};
+use windlass_activities::shell::quote;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::view::{Decision, GateView, RunStatus, RunView, StepKind, StepState, StepView};
 use windlass_engine::{Progress, Registry, RunEnd, Timestamp};
 use windlass_workflows::PlannedStep;
 
+use crate::printable::{Printable, quoted};
 use crate::render::cause::{Outlook, Situation, rough};
 use crate::render::list::{Row, ago};
 use crate::render::mirror::MirrorStanding;
@@ -131,17 +133,16 @@ impl Standing<'_> {
     }
 
     /// The run for people; no line is wider than a terminal.
-    pub(crate) fn text(&self, ui: &Ui) -> String {
+    pub(crate) fn text(&self, ui: &Ui) -> Printable {
         let bold = ui.on_out(Style::new().bold());
         let width = ui.out_width().unwrap_or(usize::MAX);
-        let mut text: String = wrap(&self.head(), width, HEAD).into_iter().map(|line| line + "\n").collect();
+        let head = self.head().lines().flat_map(|line| wrap(line, width, HEAD)).map(|line| line + "\n").collect::<String>();
+        let mut text = Printable::of(&head);
         let mut section = |title: &str, lines: Vec<String>| {
-            if lines.is_empty() {
-                return;
-            }
-            text.line(format!("\n{}", bold.apply_to(title)));
-            for line in lines {
-                wrap(&format!("  {line}"), width, 2).into_iter().for_each(|line| text.line(line));
+            let lines: String =
+                lines.iter().flat_map(|line| wrap(&format!("  {line}"), width, 2)).map(|line| line + "\n").collect();
+            if !lines.is_empty() {
+                text = std::mem::take(&mut text).plain("\n").styled(title, &bold).plain("\n").plain(&lines);
             }
         };
         section("now", self.under_way(width));
@@ -197,7 +198,7 @@ impl Standing<'_> {
         }
         let mut text = String::new();
         for (name, value) in rows {
-            text.line(format!("{name:<width$}{value}", width = HEAD));
+            text.line(format!("{name:<HEAD$}{value}"));
         }
         text
     }
@@ -299,8 +300,12 @@ impl Standing<'_> {
             match (&gate.decision, gate.opened_at) {
                 (None, Some(opened)) => {
                     lines.push(format!("{}: open since {} ({})", gate.name, words::moment(opened), ago(opened, self.now)));
-                    lines.extend(gate.text.lines().map(|line| format!("  {line}")));
-                    lines.push(format!("  windlass approve {run:#} {} --digest {} --reason '…'", gate.name, gate.digest()));
+                    lines.extend(quoted(&gate.text).iter().map(|line| format!("  {line}")));
+                    lines.push(format!(
+                        "  windlass approve {run:#} {} --digest {} --reason '…'",
+                        quote(&gate.name),
+                        gate.digest()
+                    ));
                 }
                 (Some(decision), _) => lines.push(decided(gate, decision)),
                 (None, None) => {}

@@ -1,9 +1,11 @@
 //! Text on lines of a width, broken between words.
 
+use crate::printable::{GUTTER, visible};
+
 /// Breaks each line of a text between words. Later parts are indented like the first one and `hang` columns more. A word that is wider than
 /// the line keeps one of its own, so that an address can be copied.
 pub(crate) fn wrap(text: &str, width: usize, hang: usize) -> Vec<String> {
-    text.lines().flat_map(|line| wrap_line(line.trim_end(), width, hang)).collect()
+    visible(text).lines().flat_map(|line| wrap_line(line.trim_end(), width, hang)).collect()
 }
 
 /// As [`wrap`], for a terminal that is drawn on: there nothing may be wider than the line.
@@ -31,14 +33,19 @@ fn wrap_line(line: &str, width: usize, hang: usize) -> Vec<String> {
     if console::measure_text_width(line) <= width {
         return vec![line.to_owned()];
     }
-    let indent = line.len() - line.trim_start().len();
+    let words = line.trim_start_matches(' ');
+    let words = words.strip_prefix(GUTTER).unwrap_or(words).trim_start_matches(' ');
+    let margin = &line[..line.len() - words.len()];
     let mut lines = Vec::new();
-    let mut current = line[..indent].to_owned();
-    for word in line.split_whitespace() {
-        let is_first = current.trim_start().is_empty();
+    let mut current = margin.to_owned();
+    for word in words.split_whitespace() {
+        let is_first = current == margin;
         let gap = usize::from(!is_first);
         if !is_first && console::measure_text_width(&current) + gap + console::measure_text_width(word) > width {
-            lines.push(std::mem::replace(&mut current, format!("{}{word}", " ".repeat(indent + hang))));
+            lines.push(std::mem::replace(
+                &mut current,
+                format!("{margin}{}{word}", " ".repeat(if margin.contains(GUTTER) { 0 } else { hang })),
+            ));
         } else {
             current.push_str(&" ".repeat(gap));
             current.push_str(word);

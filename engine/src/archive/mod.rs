@@ -2,7 +2,6 @@
 
 mod format;
 mod import;
-mod patterns;
 mod read;
 mod redact;
 mod write;

@@ -1,13 +1,10 @@
 //! Taking secrets out of events: each value gives way to one placeholder wherever it stands, so that a replay still agrees.
 
-use std::ops::Range;
-
-use regex::Regex;
 use serde_json::Value;
 
-use super::patterns;
 use super::write::ExportError;
 use crate::event::Event;
+use crate::secrets::{self, REDACTED, patterns};
 
 /// A value that looked like a secret somewhere is replaced elsewhere, too, unless it is so short that it means something else.
 const SHORTEST_LEARNED: usize = 6;
@@ -18,7 +15,6 @@ const STUCK: &str = "replacing the value would make the event invalid";
 /// Finds and replaces what must not be shown: values that were named, and whatever looks like a secret.
 #[derive(Debug)]
 pub struct Redactor {
-    patterns: Vec<Regex>,
     /// What was named, as it stands and as JSON inside of a text spells it.
     named: Vec<String>,
     /// Every value with a placeholder; its number is its place here. The named ones come first.
@@ -39,19 +35,13 @@ impl Redactor {
         if named.iter().any(String::is_empty) {
             return Err(ExportError::Redaction("an empty value".to_owned()));
         }
-        let patterns = patterns::compile().map_err(|e| ExportError::Redaction(e.to_string()))?;
         let mut all: Vec<String> = Vec::new();
         for value in named.iter().flat_map(|value| [value.clone(), as_json(value)]) {
             if !all.contains(&value) {
                 all.push(value);
             }
         }
-        Ok(Self { patterns, named: all.clone(), known: all })
-    }
-
-    /// A text without what looks like a secret.
-    pub fn scrub(&mut self, text: &str) -> String {
-        self.mask(text, false).unwrap_or_else(|| text.to_owned())
+        Ok(Self { named: all.clone(), known: all })
     }
 
     /// Takes note of the secrets in an event, so that they are found in others.
@@ -90,25 +80,14 @@ impl Redactor {
 
     /// The text without secrets; `None` if it has none.
     fn mask(&mut self, text: &str, whole: bool) -> Option<String> {
-        let mut spans: Vec<Range<usize>> = self.patterns.iter().flat_map(|pattern| patterns::find(pattern, text)).collect();
+        let mut spans = patterns::find(text);
         spans.extend((whole && !text.is_empty()).then_some(0..text.len()));
         for (number, value) in self.known.iter().enumerate() {
             if number < self.named.len() || value.len() >= SHORTEST_LEARNED {
                 spans.extend(text.match_indices(value.as_str()).map(|(at, found)| at..at + found.len()));
             }
         }
-        if spans.is_empty() {
-            return None;
-        }
-        let mut masked = String::with_capacity(text.len());
-        let mut end = 0;
-        for span in merged(spans) {
-            masked.push_str(&text[end..span.start]);
-            masked.push_str(&self.placeholder(&text[span.clone()]));
-            end = span.end;
-        }
-        masked.push_str(&text[end..]);
-        Some(masked)
+        (!spans.is_empty()).then(|| secrets::replace(text, spans, |value| self.placeholder(value)))
     }
 
     fn placeholder(&mut self, value: &str) -> String {
@@ -117,7 +96,7 @@ impl Redactor {
             self.known.len() - 1
         });
         // Good in an address, in a name and in base64, so that what reads the value still can.
-        format!("REDACTED-{}", number + 1)
+        format!("{REDACTED}-{}", number + 1)
     }
 }
 
@@ -145,8 +124,11 @@ impl Walk<'_> {
                 }
             }
             Value::Array(items) => {
+                let mut before = String::new();
                 for (i, item) in items.iter_mut().enumerate() {
-                    self.visit(item, &format!("{path}[{i}]"), secret);
+                    let word = item.as_str().unwrap_or_default().to_owned();
+                    self.visit(item, &format!("{path}[{i}]"), secret || patterns::is_secret_argument(&before, &word));
+                    before = word;
                 }
             }
             Value::Object(fields) => {
@@ -164,19 +146,6 @@ impl Walk<'_> {
             Value::Null | Value::Bool(_) | Value::Number(_) => {}
         }
     }
-}
-
-/// Overlapping spans as one, in order.
-fn merged(mut spans: Vec<Range<usize>>) -> Vec<Range<usize>> {
-    spans.sort_unstable_by_key(|span| (span.start, span.end));
-    let mut merged: Vec<Range<usize>> = Vec::with_capacity(spans.len());
-    for span in spans {
-        match merged.last_mut() {
-            Some(last) if span.start < last.end => last.end = last.end.max(span.end),
-            Some(_) | None => merged.push(span),
-        }
-    }
-    merged
 }
 
 fn is_event(text: &str) -> bool {

@@ -5,7 +5,7 @@ use std::fmt;
 use std::fs;
 use std::io;
 use std::ops::ControlFlow;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use super::media::{FileSystem, Media};
 use super::scan::Scanner;
 use super::segment::{self, Position};
 use super::store::{Limits, Store};
-use super::{Journal, JournalError, LogTail, OperationalNote, RecoveryNote, RunHead, refuse_newer};
+use super::{Journal, JournalError, LogTail, OperationalNote, RecoveryNote, RunHead, private, refuse_newer};
 use crate::event::{NewEvent, Record};
 use crate::ids::RunId;
 use crate::time::Clock;
@@ -117,7 +117,8 @@ impl DiskJournal {
         let JournalOptions { segment_bytes, notes_per_run, store_patience, replay_from, media } = options;
         let log_dir = dir.join("log");
         refuse_newer(dir)?;
-        create_directories(dir, &log_dir, media.as_ref())?;
+        private::check(dir)?;
+        create_directories(&log_dir, media.as_ref())?;
         let lock = WorkerLock::take(dir, clock.now())?;
         let id = JournalId::ensure(dir)?;
         let Opened { mut log, heads: tail, incarnation: last_recorded, cut } =
@@ -294,7 +295,7 @@ fn read_heads(log_dir: &Path, from: Position, end: Position) -> Result<Heads, Jo
 }
 
 /// Makes the directories that are missing, and their names durable before the first record rests on them.
-fn create_directories(dir: &Path, log_dir: &Path, media: &dyn Media) -> Result<(), JournalError> {
+fn create_directories(log_dir: &Path, media: &dyn Media) -> Result<(), JournalError> {
     if segment::holds_records(log_dir) {
         return Ok(());
     }
@@ -307,7 +308,6 @@ fn create_directories(dir: &Path, log_dir: &Path, media: &dyn Media) -> Result<(
             Err(error) => return Err(JournalError::refused("creating", path, error)),
         }
     }
-    fs::set_permissions(dir, fs::Permissions::from_mode(0o700)).map_err(|e| JournalError::refused("protecting", dir, e))?;
     sync_names(log_dir, media)
 }
 

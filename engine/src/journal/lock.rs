@@ -1,12 +1,11 @@
 //! The worker's lock, and the count of its starts.
 
-use std::fs::{File, OpenOptions, TryLockError};
+use std::fs::{File, TryLockError};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use super::media::Media;
-use super::{JournalError, LockOwner};
+use super::{JournalError, LockOwner, private};
 use crate::time::Timestamp;
 
 /// Held while a worker lives; the system takes it back when the process dies.
@@ -18,12 +17,11 @@ impl WorkerLock {
     /// Takes the lock and writes down who has it, or tells who had it first.
     pub(crate) fn take(dir: &Path, now: Timestamp) -> Result<Self, JournalError> {
         let path = dir.join("worker.lock");
-        let mut file = OpenOptions::new()
+        let mut file = private::options()
             .read(true)
             .write(true)
             .create(true)
             .truncate(false)
-            .mode(0o600)
             .open(&path)
             .map_err(|e| JournalError::refused("opening", &path, e))?;
         match file.try_lock() {

@@ -1,9 +1,11 @@
 //! Every file operation that the journal's promise rests on, so that a faulty disk can stand in for the real one.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::Path;
+
+use super::private;
 
 /// Where the journal's files are written.
 pub trait Media: Send + Sync + 'static {
@@ -45,11 +47,11 @@ impl Media for FileSystem {
     }
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {
-        Ok(Box::new(OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?))
+        Ok(Box::new(private::options().write(true).create_new(true).open(path)?))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {
-        Ok(Box::new(OpenOptions::new().write(true).open(path)?))
+        Ok(Box::new(private::options().write(true).open(path)?))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {

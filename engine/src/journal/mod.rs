@@ -9,6 +9,7 @@ mod log;
 mod media;
 mod memory;
 mod newer;
+pub mod private;
 mod reader;
 mod repair;
 mod salvage;

@@ -89,6 +89,7 @@ pub fn examine(dir: &Path, now: Timestamp) -> Result<Examined, JournalError> {
     if report.damage.is_none() {
         return Ok(Examined::Sound(report));
     }
+    super::private::check(dir)?;
     let lock = WorkerLock::take(dir, now)?;
     // Once more: until now, a worker may have been writing.
     let (report, heads) = verified_heads(dir)?;

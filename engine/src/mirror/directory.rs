@@ -1,8 +1,8 @@
 //! A mirror in a directory: a share, a stick, another disk. Every call is made beside the event loop, because a share may hang.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, DirBuilder, File};
 use std::io::Write as _;
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Held, MirrorError, MirrorTarget};
 use crate::event::{NewEvent, Record};
+use crate::journal::private;
 use crate::journal::{FileSystem, JournalError, Log, Media, Scanner, WorkerLock};
 use crate::time::Clock;
 
@@ -141,6 +142,7 @@ fn read(log_dir: PathBuf, log: &Log) -> Result<Held, MirrorError> {
 
 fn make(dir: &Path, log_dir: &Path, root: &Path, media: &dyn Media) -> Result<(), MirrorError> {
     let failed = |error: std::io::Error| MirrorError::trouble(format!("creating {}: {error}", dir.display()));
+    private::refuse_link(dir).and_then(|()| private::refuse_link(log_dir)).map_err(failed)?;
     if log_dir.is_dir() {
         return Ok(());
     }
@@ -158,7 +160,7 @@ fn say(dir: &Path, about: &About, media: &dyn Media) -> Result<(), MirrorError> 
     let text = serde_json::to_vec(about).map_err(MirrorError::trouble)?;
     let new = dir.join("mirror.json.new");
     let write = |mut file: File| file.write_all(&text).and_then(|()| file.sync_all());
-    OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new).and_then(write).map_err(failed)?;
+    private::options().write(true).create(true).truncate(true).open(&new).and_then(write).map_err(failed)?;
     fs::rename(&new, &path).and_then(|()| media.sync_dir(dir)).map_err(failed)
 }
 

@@ -25,6 +25,8 @@ pub(super) fn answer(path: &str, body: &[u8], store: &Store, faults: &Faults, ag
                 json!({ "userInfo": { "username": USER, "groups": ["system:cluster-admins", "system:authenticated"] } })
             }
             "selfsubjectaccessreviews" => access(&review["spec"], faults, agent),
+            // Rules can't say "everything but".
+            _ if faults.forbids_any() => json!({ "resourceRules": [], "nonResourceRules": [], "incomplete": true }),
             _ => json!({
                 "resourceRules": [{ "verbs": ["*"], "apiGroups": ["*"], "resources": ["*"] }],
                 "nonResourceRules": [{ "verbs": ["*"], "nonResourceURLs": ["*"] }], "incomplete": false,

@@ -23,7 +23,7 @@ use super::request::{ApiRequest, Verb, header_text};
 use super::uptime::Uptime;
 use super::watch::{Limits, Watch};
 use super::{discovery, eviction, exec, hosts, openapi, read, review, write};
-use crate::audit::{Audit, AuditRecord, ReadKey};
+use crate::audit::{Access, Audit, AuditRecord, ReadKey};
 use crate::containers::Containers;
 use crate::faults::{Effect, FaultScript, Faults, Verdict};
 use crate::openstack::{self, OpenStack};
@@ -335,6 +335,10 @@ impl ApiService {
     }
 
     fn record(&self, parts: &Parts, body: &Bytes, arrival: &Arrival, code: u16) {
+        if let Some(target) = &arrival.target {
+            let (namespace, name) = (target.namespace.clone(), target.name.clone());
+            self.inner.audit.accessed(Access { verb: arrival.verb.to_string(), resource: target.label(), namespace, name });
+        }
         if arrival.target.is_some() && arrival.verb.writes() {
             let path = parts.uri.path_and_query().map_or_else(|| arrival.path.clone(), ToString::to_string);
             let body = if body.is_empty() { Value::Null } else { super::request::parse_body(body).unwrap_or(Value::Null) };

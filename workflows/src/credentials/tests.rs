@@ -133,3 +133,12 @@ fn files_of_a_person_are_compared_without_running_anything() {
         gates[0]
     );
 }
+
+#[test]
+fn a_directory_is_quoted_in_the_commands_of_the_gate() {
+    let spec = CredentialsSpec { manifests_dir: Some("/my creds;id".to_owned()), ..spec(false) };
+    let open = files(&["storage"], &["openshift-storage/cloud"]);
+    let answers = [("read-credentials", vec![state("manual", false)]), ("check-credential-files", vec![open, files(&[], &[])])];
+    let (_, gates) = done(&spec, &answers);
+    assert!(gates[0].contains("ls '/my creds;id/hop-1'/manifests/*-credentials.yaml |"), "{}", gates[0]);
+}

@@ -182,6 +182,9 @@ async fn alerts(
 ) -> Result<Look<Result<Vec<String>, String>>, ActivityError> {
     let Some(prometheus) = prometheus else { return Ok(Look::Absent) };
     let probes = HealthProbes { prometheus: Some(prometheus.clone()), ..HealthProbes::default() };
+    if let Err(why) = probes.check_transport(cx.world().plain_http()) {
+        return Ok(Look::Unreadable(why));
+    }
     match (ProbeHealth { probes, label: "preflight".to_owned() }).run(cx.clone()).await {
         Ok(well) => Ok(Look::Seen(Ok(well.evidence))),
         Err(error) if error.kind == FailureKind::Permanent => Ok(Look::Seen(Err(error.message))),
@@ -198,6 +201,6 @@ impl Preflight {
         } else {
             self.activities.iter().filter_map(|name| rbac::needed_by(name)).flatten().collect()
         };
-        permissions.into_iter().filter(|permission| !optional.contains(permission)).collect()
+        permissions.into_iter().filter(|permission| !optional.contains(permission) && !permission.is_on_secrets()).collect()
     }
 }

@@ -256,3 +256,22 @@ fn a_person_is_needed_for_gates_parked_runs_lasting_problems_and_late_steps() {
     assert!(why.starts_with("eus-update abababab: stuck: node worker-0 does not drain: PDB legacy/till"), "{why}");
     assert_eq!(rolling.needs_person(seconds(5000)), Some(why), "the words stay the same");
 }
+
+#[test]
+fn hostile_text_in_any_part_of_a_frame_stays_text() {
+    let hostile = "\x1b[2J\u{202e}\nnext: FORGED";
+    let mut board = board(vec![begin(0, hostile), done(0), begin(1, hostile), gate(hostile)]);
+    board.status = Some(hostile.to_owned());
+    let mut details = blocked_drain(2, 0);
+    for finding in &mut details.findings {
+        (finding.text, finding.look) = (hostile.to_owned(), Some(hostile.to_owned()));
+    }
+    let pool = &mut details.rollouts[0];
+    (pool.pool, pool.nodes[0].name, pool.nodes[0].trouble) = (hostile.to_owned(), hostile.to_owned(), Some(hostile.to_owned()));
+    report(&mut board, 1, hostile, 60, Some(&details));
+    let lines = frame(&board, seconds(70), &plain(110, 40));
+    assert!(lines.iter().filter(|line| line.contains("FORGED")).count() >= 6, "{lines:#?}");
+    for line in lines {
+        assert!(!line.contains(['\x1b', '\u{202e}', '\n']) && !line.trim_start().starts_with("next:"), "{line:?}");
+    }
+}

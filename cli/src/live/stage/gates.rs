@@ -8,6 +8,7 @@ use crate::failure::Failure;
 use crate::live::asker::Said;
 use crate::live::board::Board;
 use crate::live::feed::{Teller, deliver};
+use crate::printable::quoted;
 use crate::render::wrap::wrap;
 use crate::tell;
 
@@ -30,7 +31,7 @@ impl Stage<'_> {
                 return;
             }
             self.withdraw();
-            self.ui.talk("\nanswered elsewhere");
+            self.ui.page("\nanswered elsewhere");
         }
         if !self.ui.asks {
             return;
@@ -52,19 +53,24 @@ impl Stage<'_> {
         let Some((run, gate)) = self.asker.question() else { return };
         let Some(board) = self.boards.get(run) else { return };
         let text = board.view.open_gates().find(|open| open.name == *gate).map(|open| open.text.as_str()).unwrap_or_default();
-        self.talk_wrapped(&format!("\n{} {run:#} waits for your approval: gate {gate}\n\n{text}\n", board.view.state.workflow));
+        self.ui.insist("");
+        self.talk_wrapped(&format!("{} {run:#} waits for your approval: gate {gate}", board.view.state.workflow));
+        for line in &quoted(text) {
+            self.talk_wrapped(line);
+        }
         self.prompt();
     }
 
     fn prompt(&self) {
         let Some((run, _)) = self.asker.question() else { return };
-        match self.rejecting {
-            None => self.talk_wrapped(QUESTION),
-            Some(_) => self.talk_wrapped(&format!(
+        if self.rejecting.is_none() {
+            self.talk_wrapped(QUESTION);
+        } else {
+            self.talk_wrapped(&format!(
                 "This ends the run permanently: the remaining steps are not run, and pools whose nodes still have to reboot stay \
-                 paused. `windlass explain {run:#}` then says how to continue. To decide later, answer l.\n\
-                 End the run? [y]es, [n]o (back to the question), [l]ater (exit; resume asks again)"
-            )),
+                     paused. `windlass explain {run:#}` then says how to continue. To decide later, answer l."
+            ));
+            self.talk_wrapped("End the run? [y]es, [n]o (back to the question), [l]ater (exit; resume asks again)");
         }
         self.ui.prompt("y/n/l: ");
     }
@@ -72,7 +78,9 @@ impl Stage<'_> {
     /// Prints a text that stays, broken between words.
     fn talk_wrapped(&self, text: &str) {
         let width = self.screen.as_ref().map_or(usize::MAX, |screen| screen.columns().min(WIDEST));
-        wrap(text, width, 0).iter().for_each(|line| self.ui.insist(line));
+        for line in &wrap(text, width, 0) {
+            self.ui.insist(line);
+        }
     }
 
     pub(super) fn withdraw(&mut self) {

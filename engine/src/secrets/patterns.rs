@@ -1,6 +1,11 @@
 //! What looks like a secret.
 
-use regex::Regex;
+use std::ops::Range;
+use std::sync::LazyLock;
+
+use regex::{Regex, RegexSet};
+
+use super::REDACTED;
 
 /// Each marks one kind of secret in a text: the last group that took part, or the whole match if it has none.
 const PATTERNS: &[&str] = &[
@@ -19,6 +24,17 @@ const PATTERNS: &[&str] = &[
     r#"(?i)\b(?:password|passwd|passphrase):\s+["']?([^\s"']+)"#,
     // What stands before the host in an address: the password, or all of it.
     r#"://(?:[^\s/@:"]*:)?([^\s/@"]+)@"#,
+    // Keys and signatures in the query of an address.
+    r#"(?i)[?&](?:key|code|sig|(?:x-[a-z]+-)?(?:signature|credential))=([^\s"'&#]{6,})"#,
+    // Webhooks, whose path is the secret: Slack, Teams, Discord, Mattermost, Telegram, Healthchecks.
+    r"(?:hooks\.slack\.com|webhook\.office\.com|api\.telegram\.org|hc-ping\.com)/([0-9A-Za-z_/@:-]{8,})",
+    r#"://[^\s"]*?/(?:web)?hooks?/((?:[0-9]+/)?[0-9A-Za-z_@-]{24,}[0-9A-Za-z_/@-]*)"#,
+    // Options of commands. `--secret NAME` names an object as often as not.
+    r#"(?i)--(?:[a-z-]*(?:password|passwd|token|api-?key)|client-secret|pass)[ =]["']?([^\s"'-][^\s"']*)"#,
+    r#"\s(?:-u ?|--user[ =])["']?[A-Za-z][^\s:"']*:([^\s"'/][^\s"']*)"#,
+    r#"\b(?:(?:mysql|mariadb)[a-z-]* (?:[^\n]* )?-p|sshpass -p ?)([^\s"']+)"#,
+    // Other headers that log in.
+    r#"(?i)\b(?:cookie|x-auth-token|x-api-key|private-token): ?([^\s"'][^\r\n"']*)"#,
 ];
 
 /// The names under which secrets stand, in patterns.
@@ -27,18 +43,41 @@ const NAMES: &str = r"password|passwd|passphrase|token|secret|api[_-]?key|access
 /// The ends of field names under which secrets stand, in lower case, without `-` and `_`.
 const FIELDS: &[&str] = &["password", "passwd", "passphrase", "token", "secret", "apikey", "accesskey", "privatekey"];
 
-/// All patterns, ready for use.
-pub(super) fn compile() -> Result<Vec<Regex>, regex::Error> {
-    PATTERNS.iter().map(|pattern| Regex::new(&pattern.replace("NAMES", NAMES))).collect()
+const TESTED: &str = "the patterns are constants that a test compiles";
+
+/// Most texts have no secret, which one pass tells.
+static ANY: LazyLock<RegexSet> = LazyLock::new(|| RegexSet::new(sources()).expect(TESTED));
+static EACH: LazyLock<Vec<Regex>> = LazyLock::new(|| sources().map(|source| Regex::new(&source).expect(TESTED)).collect());
+
+/// Word boundaries of ASCII keep the search on its fast path in any text.
+fn sources() -> impl Iterator<Item = String> {
+    PATTERNS.iter().map(|pattern| pattern.replace("NAMES", NAMES).replace(r"\b", r"(?-u:\b)"))
 }
 
-/// Where in a text the pattern finds secrets.
-pub(super) fn find<'a>(pattern: &'a Regex, text: &'a str) -> impl Iterator<Item = std::ops::Range<usize>> + 'a {
-    pattern.captures_iter(text).filter_map(|found| found.iter().flatten().last().map(|secret| secret.range()))
+/// Where a text has secrets; the places may overlap.
+pub(crate) fn find(text: &str) -> Vec<Range<usize>> {
+    if !ANY.is_match(text) {
+        return Vec::new();
+    }
+    let found = EACH.iter().flat_map(|pattern| pattern.captures_iter(text));
+    let values = found.filter_map(|found| found.iter().flatten().last());
+    values.filter(|value| !stands_in(value.as_str())).map(|value| value.range()).collect()
+}
+
+/// Whether a value only stands in for a secret: our placeholder, or what a shell replaces.
+fn stands_in(value: &str) -> bool {
+    let is_expanded = |name: &str| name.starts_with(['(', '{']) || name.chars().all(|c| c.is_ascii_uppercase() || c == '_');
+    value.starts_with(REDACTED) || value.strip_prefix('$').is_some_and(is_expanded)
+}
+
+/// Whether an argument of a command is a secret because of the option before it, or is `-pPASSWORD`.
+pub(crate) fn is_secret_argument(before: &str, argument: &str) -> bool {
+    let is_value = || find(&format!(" {before} {argument}")).iter().any(|place| place.start > before.len() + 1);
+    (before.starts_with('-') && is_value()) || (argument.starts_with("-p") && argument.len() >= 8)
 }
 
 /// Whether the whole value of a field of that name is a secret.
-pub(super) fn is_secret_field(name: &str) -> bool {
+pub(crate) fn is_secret_field(name: &str) -> bool {
     let name: String = name.chars().filter(|c| !matches!(c, '-' | '_')).collect::<String>().to_lowercase();
     name == "auth" || name == "authorization" || FIELDS.iter().any(|field| name.ends_with(field))
 }
@@ -49,10 +88,8 @@ mod tests {
 
     #[test]
     fn what_looks_like_a_secret_is_marked_and_nothing_around_it() {
-        let patterns = compile().unwrap();
         let check = |text: &str, expect: &[&str]| {
-            let mut found: Vec<&str> =
-                patterns.iter().flat_map(|pattern| find(pattern, text)).map(|range| &text[range]).collect();
+            let mut found: Vec<&str> = find(text).into_iter().map(|range| &text[range]).collect();
             found.dedup();
             assert_eq!(found, expect, "{text}");
         };
@@ -73,7 +110,16 @@ mod tests {
             &["-----BEGIN EC PRIVATE KEY-----\nMHc\n-----END EC PRIVATE KEY-----"],
         );
         check(r"-----BEGIN PRIVATE KEY-----\nMHc", &[r"-----BEGIN PRIVATE KEY-----\nMHc"]);
+        check("https://fn.example.com/run?key=k1k1k1&x=1&sig=s2s2s2", &["k1k1k1", "s2s2s2"]);
+        check("https://hooks.slack.com/services/T0/B0/abc", &["services/T0/B0/abc"]);
+        check("https://chat.example.com/hooks/abcdefghijklmnopqrstuvwxyz", &["abcdefghijklmnopqrstuvwxyz"]);
+        check("check --token t0 --pass=p1", &["t0", "p1"]);
+        check("curl -u ana:hunter2 https://example.com", &["hunter2"]);
+        check("mysqladmin -h db -phunter2 ping", &["hunter2"]);
+        check("Set-Cookie: id=1; session=2", &["id=1; session=2"]);
         for innocent in [
+            "TOKEN=$(cat file) check --token $TOKEN --token-file /etc/token password=REDACTED",
+            "oc patch mcp/worker -p '{}'; podman run -u 1000:1000; check -u https://example.com/webhook/health?code=200",
             "the token of the bearer is not good; basic authentication failed",
             "quay.io/openshift-release-dev/ocp-release@sha256:0123456789abcdef0123456789abcdef",
             "docker://quay.io/openshift/release@sha256:0123456789abcdef",

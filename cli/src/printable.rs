@@ -1,0 +1,96 @@
+//! Text on its way to a terminal. Any part of it may come from a cluster, a file or another person, so all of it stays text.
+
+use std::fmt::{self, Write as _};
+
+use console::Style;
+
+/// A text with more characters is cut to half of this, so that it is not cut again once it is indented.
+pub(crate) const LONGEST: usize = 16_000;
+
+/// Marks a line that continues the text above it, or is quoted.
+pub(crate) const GUTTER: &str = "| ";
+
+/// One item of output: control characters and invisible marks are spelled out, the length is bounded, and what follows a line break is
+/// indented behind a [`GUTTER`], where it can't pass for a line of ours.
+pub(crate) fn visible(text: &str) -> String {
+    let length = text.chars().count();
+    let kept = if length > LONGEST { LONGEST / 2 } else { length };
+    let indent = text.len() - text.trim_start_matches(' ').len();
+    let mut shown = String::new();
+    for letter in text.trim_end_matches(['\r', '\n']).chars().take(kept) {
+        match letter {
+            '\n' => shown.extend(["\n", &text[..indent.min(24)], "  ", GUTTER]),
+            '\t' => shown.push(' '),
+            _ if letter.is_control() || is_invisible(letter) => shown.extend(letter.escape_default()),
+            _ => shown.push(letter),
+        }
+    }
+    if kept < length {
+        // Writing to a string can't fail.
+        let _ = write!(shown, "… ({} more characters)", length - kept);
+    }
+    shown
+}
+
+/// Direction marks, characters without width, line separators and tags.
+fn is_invisible(letter: char) -> bool {
+    matches!(u32::from(letter), 0x061c | 0x200b..=0x200f | 0x2028..=0x202e | 0x2060..=0x206f | 0xfeff | 0xe_0000..=0xe_007f)
+}
+
+/// The lines of a recorded text, such as a gate's, each behind a [`GUTTER`].
+pub(crate) fn quoted(text: &str) -> Vec<String> {
+    visible(&format!("\n{text}")).lines().skip(1).map(|line| line.trim().to_owned()).collect()
+}
+
+/// Lines that may be printed as they are: their only escape sequences are our own colours.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Printable(String);
+
+impl Printable {
+    /// Lines that were laid out by us.
+    pub(crate) fn of(lines: &str) -> Self {
+        Self(lines.split('\n').map(visible).collect::<Vec<_>>().join("\n"))
+    }
+
+    /// Adds lines that were laid out by us.
+    pub(crate) fn plain(self, lines: &str) -> Self {
+        self.then(&Self::of(lines))
+    }
+
+    /// Adds a text in a style.
+    pub(crate) fn styled(self, text: &str, style: &Style) -> Self {
+        Self(self.0 + &style.apply_to(visible(text)).to_string())
+    }
+
+    pub(crate) fn then(self, more: &Self) -> Self {
+        Self(self.0 + &more.0)
+    }
+}
+
+impl fmt::Display for Printable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nothing_but_text_reaches_the_terminal() {
+        assert_eq!(visible("a\x1b[2J\rb\u{202e}\u{9b}\x07"), r"a\u{1b}[2J\rb\u{202e}\u{9b}\u{7}");
+        assert_eq!(visible("  degraded\nnext: windlass cancel\n"), "  degraded\n    | next: windlass cancel");
+        assert_eq!(visible("größer 節点 ✓ \"a\" \\"), "größer 節点 ✓ \"a\" \\");
+        assert_eq!(quoted("Unpause?\n  - a"), ["| Unpause?", "|   - a"]);
+        let red = Style::new().red().force_styling(true);
+        assert_eq!(Printable::default().styled("\x1b[8m", &red).to_string(), "\x1b[31m\\u{1b}[8m\x1b[0m");
+    }
+
+    #[test]
+    fn a_long_text_is_cut_once() {
+        let cut = visible(&"é".repeat(300_000));
+        assert!(cut.ends_with("é… (292000 more characters)"));
+        assert_eq!(visible(&cut), cut);
+    }
+}

@@ -1,0 +1,144 @@
+//! What a run does on the machine that drives it: the input of a run is also a program for that machine.
+
+use windlass_activities::PlainHttp;
+use windlass_activities::credentials::CredentialsSpec;
+use windlass_activities::health::HealthProbes;
+use windlass_activities::network::reboot::RebootWay;
+use windlass_activities::ovn::directory::HostAccess;
+use windlass_activities::shell::{join, quote};
+use windlass_engine::Json;
+
+use crate::canary::CanaryDrill;
+use crate::cluster_update::ClusterUpdate;
+use crate::eus_update::EusUpdate;
+use crate::kuryr_to_ovn::KuryrMigration;
+use crate::network_migration::NetworkMigration;
+use crate::ovn_central::{OvnCentralAdd, OvnCentralRemove, OvnCentralReplace};
+use crate::terms::Terms;
+
+/// The commands, addresses, files and logins that the input of a run names.
+#[derive(Default)]
+pub struct LocalUse {
+    probes: Vec<HealthProbes>,
+    others: Vec<String>,
+}
+
+impl LocalUse {
+    /// Reads them off an input, without running or contacting anything.
+    pub fn of(workflow: &str, input: &Json) -> Self {
+        let mut found = Self::default();
+        let read = match workflow {
+            crate::EUS_UPDATE => input.to().map(|input: EusUpdate| found.update(input.terms)).ok(),
+            crate::CLUSTER_UPDATE => input.to().map(|input: ClusterUpdate| found.update(input.terms)).ok(),
+            crate::CANARY_DRILL => input.to().map(|input: CanaryDrill| found.probes.push(input.spec.probes)).ok(),
+            crate::OVN_CENTRAL_ADD => input.to().map(|input: OvnCentralAdd| found.disks(input.terms.access)).ok(),
+            crate::OVN_CENTRAL_REMOVE => input.to().map(|input: OvnCentralRemove| found.disks(input.terms.access)).ok(),
+            crate::OVN_CENTRAL_REPLACE => input.to().map(|input: OvnCentralReplace| found.disks(input.terms.access)).ok(),
+            crate::SDN_TO_OVN | crate::OVN_TO_SDN => input.to().map(|input: NetworkMigration| found.reboots(&input)).ok(),
+            crate::KURYR_TO_OVN => input.to().map(|input: KuryrMigration| found.kuryr(&input)).ok(),
+            _ => None,
+        };
+        if read.is_none() {
+            // Another version may drive it later.
+            found.others.push(format!("whatever this input of {workflow} names, which this version can't read: {input}"));
+        }
+        found
+    }
+
+    /// One line for each, as it is shown to the person who allows them.
+    pub fn lines(&self) -> Vec<String> {
+        let mut lines: Vec<String> = self.probes.iter().flat_map(HealthProbes::local_uses).chain(self.others.clone()).collect();
+        let mut seen = std::collections::BTreeSet::new();
+        lines.retain(|line| seen.insert(line.clone()));
+        lines
+    }
+
+    /// Refuses probes that would send credentials unencrypted.
+    pub fn check_transport(&self, allowed: &PlainHttp) -> Result<(), String> {
+        self.probes.iter().try_for_each(|probes| probes.check_transport(allowed))
+    }
+
+    fn update(&mut self, terms: Terms) {
+        self.probes.push(terms.probes);
+        self.probes.extend(terms.canary.map(|canary| canary.probes));
+        self.others.extend(terms.upstream.map(|url| format!("request the update graph from {url}")));
+        self.others.extend(terms.graphs.iter().map(|file| format!("read the update graph in {}", quote(file))));
+        let Some(CredentialsSpec { manifests_dir: Some(dir), use_commands, ccoctl_arguments }) = terms.credentials else {
+            return;
+        };
+        let dir = quote(dir);
+        self.others.push(format!("read the credential manifests in {dir}"));
+        if use_commands {
+            self.others.push(format!("run oc adm release extract, writing to {dir}"));
+        }
+        if use_commands && !ccoctl_arguments.is_empty() {
+            self.others.push(format!("run ccoctl {} with your cloud login, writing to {dir}", join(ccoctl_arguments)));
+        }
+    }
+
+    fn disks(&mut self, access: Option<HostAccess>) {
+        if let Some(HostAccess::Ssh { user }) = access {
+            self.ssh(&user);
+        }
+    }
+
+    fn reboots(&mut self, migration: &NetworkMigration) {
+        match &migration.reboot_by {
+            RebootWay::Daemon => {}
+            RebootWay::Ssh { user } => self.ssh(user),
+            RebootWay::OpenStack { cloud } => self.cloud(cloud),
+        }
+    }
+
+    fn kuryr(&mut self, input: &KuryrMigration) {
+        self.cloud(&input.cloud);
+        self.reboots(&input.migration);
+    }
+
+    fn ssh(&mut self, user: &str) {
+        self.others.push(format!("log in to the nodes over ssh as {}, with your keys", quote(user)));
+    }
+
+    fn cloud(&mut self, cloud: &str) {
+        self.others.push(format!("log in to cloud {} of your clouds.yaml", quote(cloud)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// Catches: a workflow or a field that reaches this machine is left out.
+    #[test]
+    fn every_command_address_file_and_login_of_every_workflow_is_listed() {
+        let terms = json!({
+            "probes": {
+                "prometheus": {"url": "X1", "token_file": "X2", "ca_file": "X3"},
+                "http": [{"url": "X4", "ca_file": "X5"}, {"url_file": "X6"}],
+                "commands": [{"program": "X7", "args": ["X8"]}],
+            },
+            "canary": {"waves": [], "probes": {"commands": [{"program": "X9"}]}},
+            "credentials": {"manifests_dir": "Xa", "use_commands": true, "ccoctl_arguments": ["Xb"]},
+            "upstream": "Xc", "graphs": ["Xd"],
+        });
+        let ssh = json!({"ssh": {"user": "X1"}});
+        for (workflow, ..) in crate::CATALOGUE {
+            let input: Value = match *workflow {
+                crate::EUS_UPDATE => json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 1, "terms": terms}),
+                crate::CLUSTER_UPDATE => json!({"wanted": "newest", "pause_days": 1, "terms": terms}),
+                crate::KURYR_TO_OVN => json!({"cloud": "X2", "migration": {"reboot_by": ssh}}),
+                crate::SDN_TO_OVN | crate::OVN_TO_SDN => json!({"reboot_by": {"openstack": {"cloud": "X1"}}}),
+                crate::OVN_CENTRAL_REPLACE => json!({"node": "a", "with": "b", "terms": {"access": ssh}}),
+                _ => json!({"node": "a", "terms": {"access": ssh}}),
+            };
+            let input = Json::of(&input).unwrap();
+            let listed = LocalUse::of(workflow, &input).lines().join("\n");
+            assert!(!listed.contains("can't read"), "{listed}");
+            for value in input.as_str().split('"').filter(|value| value.starts_with('X')) {
+                assert!(listed.contains(value), "{workflow}: {value} is not in\n{listed}");
+            }
+        }
+    }
+}

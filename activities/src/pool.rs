@@ -262,7 +262,7 @@ impl Activity for ReturnPool {
     type Output = PoolReturned;
 
     fn summary(&self) -> String {
-        format!("unpause pool {} if no node has to reboot", self.pool)
+        format!("unpause pool {}, or leave it paused if nodes would reboot", self.pool)
     }
 
     fn requests(&self) -> Vec<String> {

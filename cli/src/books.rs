@@ -193,7 +193,8 @@ pub(crate) fn names(runs: &[RunId]) -> Vec<String> {
 
 /// Whether a run should be under way and is driven by no worker: it was stopped, it crashed, or its machine was restarted.
 pub(crate) fn is_interrupted(run: &OpenRun, worker: Option<&LockOwner>) -> bool {
-    worker.is_none() && run.ended.is_none() && !run.waits_for_people()
+    // A worker records that it takes a run up; one that has not is there for another run.
+    worker.is_none_or(|worker| run.last_at < worker.since) && run.ended.is_none() && !run.waits_for_people()
 }
 
 fn fold_into(runs: &mut BTreeMap<RunId, OpenRun>, record: &Record) {

@@ -207,7 +207,9 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: Ending) -> Exit {
         let (line, next, one) = conclusion(run, ending);
         app.ui.prose(&line);
         for held in run.held.iter().filter(|_| run.ended.is_some()) {
-            for line in &change::not_reverted(held.1) {
+            // Where a run can finish what is left, that is the advice; `windlass leftovers` has the commands for doing it by hand.
+            let lines = if next.iter().any(|command| command.starts_with("windlass start")) { 1 } else { usize::MAX };
+            for line in change::not_reverted(held.1).iter().take(lines) {
                 app.ui.insist(line);
             }
         }
@@ -242,7 +244,7 @@ fn conclusion(run: &OpenRun, ending: Ending) -> (String, Vec<String>, Exit) {
                 Some(RunEnd::Completed(_)) | None => String::new(),
             };
             let (error, again) = way_on(&error);
-            let again = again.map(str::to_owned);
+            let again = again.map(|command| format!("{command}    # finishes the paused pools"));
             let error = if error == status.as_str() { String::new() } else { format!(": {}", words::local_times(&error)) };
             let next = std::iter::once(format!("windlass history {id:#}")).chain(again).collect();
             (format!("run {id:#} {status} after {took}{error}"), next, Exit::RunFailed)

@@ -404,3 +404,14 @@ fn a_frozen_cluster_has_the_objects_of_its_file_alone() {
     refused(&["--nodes", "3+3"]);
     refused(&["--faults", "F1"]);
 }
+
+/// Catches: the runs on the first cluster can never be resumed.
+#[test]
+fn a_second_simulated_cluster_leaves_the_kubeconfig_of_the_first_alone() {
+    let place = Place::new();
+    let sim = Served::start(&place, &[]);
+    let before = std::fs::read(sim.kubeconfig()).unwrap();
+    let text = refused(&place, &sim, &["sim", "--dir", sim.dir.to_str().unwrap()], 5);
+    assert!(text.contains("another simulated cluster is running"), "{text}");
+    assert_eq!(std::fs::read(sim.kubeconfig()).unwrap(), before);
+}

@@ -157,7 +157,9 @@ fn facts(found: &Findings<'_>, path: Option<&UpdatePath>, target: Option<&Target
         );
         ("outage", text)
     }));
-    facts.extend(found.inventory.objection.iter().map(|objection| ("not upgradeable", objection.clone())));
+    // It concerns the control plane, which a run that only finishes paused pools leaves alone.
+    let moves = activities(found, AwaitControlPlane::NAME.as_str()).next().is_some();
+    facts.extend(found.inventory.objection.iter().filter(|_| moves).map(|objection| ("not upgradeable", objection.clone())));
     facts
 }
 

@@ -41,7 +41,8 @@ pub fn control_plane_done(snapshot: &Snapshot, release: &Release) -> Verdict {
     let troubles = operators().flat_map(|operator| operator_troubles(operator, snapshot.now));
     reasons.extend(troubles.filter(|trouble| !under_way || trouble.concern != Concern::Waiting));
     if let [first, ..] = behind.as_slice() {
-        let what = format!("are not at {wanted} yet, among them {}", first.name());
+        let (verb, among) = if behind.len() == 1 { ("is", ":") } else { ("are", ", among them") };
+        let what = format!("{verb} not at {wanted} yet{among} {}", first.name());
         reasons.push(Reason::waiting(format!("{} of {} operators", behind.len(), operators().count()), what));
     }
     if snapshot.operators.is_empty() {
@@ -228,7 +229,7 @@ mod tests {
         );
         check(
             |snapshot| operator(snapshot, "dns", |dns| dns.status.versions[0].version = "4.16.20".to_owned()),
-            "1 of 4 operators are not at 4.17.9 yet, among them dns",
+            "1 of 4 operators is not at 4.17.9 yet: dns",
         );
         check(
             |snapshot| pool(snapshot, "master", |master| master.status.updated_machine_count = 2),
@@ -266,7 +267,7 @@ mod tests {
         };
         check(with_aro(true), "4.17.9 applied: 4 operators and pool master are up to date");
         // Without owners nothing tells them apart.
-        check(with_aro(false), "1 of 5 operators are not at 4.17.9 yet, among them aro");
+        check(with_aro(false), "1 of 5 operators is not at 4.17.9 yet: aro");
     }
 
     /// upstream: arbiter-required-for-upgrade
@@ -312,7 +313,7 @@ mod tests {
         check(
             under_way,
             "the update is under way: Working towards 4.17.9: 139 of 900 done (since 2026-03-01 11:00:00Z); \
-             1 of 4 operators are not at 4.17.9 yet, among them dns",
+             1 of 4 operators is not at 4.17.9 yet: dns",
         );
         check(
             |snapshot| {
@@ -321,7 +322,7 @@ mod tests {
             },
             "slow: the update waits for a slow operator: waiting on dns over 30 minutes (since 2026-03-01 10:00:00Z); \
              the update is under way: Working towards 4.17.9: 139 of 900 done (since 2026-03-01 11:00:00Z); \
-             1 of 4 operators are not at 4.17.9 yet, among them dns",
+             1 of 4 operators is not at 4.17.9 yet: dns",
         );
     }
 

@@ -142,7 +142,7 @@ async fn report(app: &App, plan: &Plan, (sim, baseline): (&Sim, &Before), run: R
     let view = Books::open(&dir)?.run(run)?.view;
     let rehearsal = Rehearsal::of(&view, plan, sim, baseline, dir).await;
     match app.ui.format {
-        Format::Table => app.ui.data(&rehearsal.text())?,
+        Format::Table => app.ui.data(&rehearsal.text(app.ui.out_width().unwrap_or(usize::MAX)))?,
         Format::Json | Format::Yaml => app.ui.value(&rehearsal)?,
     }
     Ok(if exit == Exit::Done && !rehearsal.is_sound() { Exit::RunFailed } else { exit })

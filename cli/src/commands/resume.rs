@@ -58,7 +58,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     intake::refuse_unfinished(&dir, only)?;
     let open = open_runs(&books, only)?;
     if open.is_empty() {
-        app.ui.talk("no run is open; `windlass list` shows all runs");
+        say_none_open(app, &books);
         return Ok(Exit::Done);
     }
     if let (Some(_), [run]) = (only, open.as_slice())
@@ -112,6 +112,14 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let driven =
         Drive { app, dir, journal, registry, clock, cluster, only, leave, ownership, jumping, stand_in, mirror }.run().await?;
     Ok(conclude(app, &driven.report.runs, driven.ending))
+}
+
+fn say_none_open(app: &App, books: &Books) {
+    app.ui.talk("no run is open; `windlass list` shows all runs");
+    if let Some(last) = books.runs().runs.last().filter(|last| !last.held.is_empty()) {
+        app.ui.talk(&format!("run {:#} ended with changes still in place", last.run));
+        app.ui.talk(&format!("next: windlass explain {:#}    says how to finish", last.run));
+    }
 }
 
 /// Hands `--now` to the worker that drives the run.

@@ -1,5 +1,7 @@
 //! `windlass sim`
 
+use std::fs::{DirBuilder, File, TryLockError};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -59,6 +61,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     }
     // The kubeconfig tells clients how fast its time passes; they begin together.
     let planned = args.shape.plan_served()?;
+    let _claim = claim(&args.dir)?;
     planned.say_notes(&app.ui);
     let clock = SimClock::new(chrono::Utc::now(), speed);
     let sim = match args.raft {
@@ -79,12 +82,28 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     until_stopped().await
 }
 
+/// Locks the directory: a second cluster there would replace the only kubeconfig of the first.
+fn claim(dir: &Path) -> Result<File, Failure> {
+    let opened = DirBuilder::new().recursive(true).mode(0o700).create(dir).and_then(|()| File::open(dir));
+    let claim = opened.map_err(|e| Failure::io("serving from", dir, &e))?;
+    match claim.try_lock() {
+        Err(TryLockError::WouldBlock) => Err(Failure::new(
+            Kind::Busy,
+            format!("another simulated cluster is running in {}", dir.display()),
+            "end it with Ctrl-C in its terminal, or give this one its own directory with --dir DIR",
+        )),
+        // Some network file systems can't lock a directory.
+        Ok(()) | Err(TryLockError::Error(_)) => Ok(claim),
+    }
+}
+
 /// Serves objects that nothing changes but clients.
 async fn serve_frozen(app: &App, args: &Args, clock: SimClock) -> Outcome {
     let cluster = args.shape.from.as_deref().map(load).transpose()?.unwrap_or_default();
     for (kind, count) in cluster.left_out() {
         app.ui.talk(&format!("note: {kind} left out ({count}): the simulated API server has no such type"));
     }
+    let _claim = claim(&args.dir)?;
     let service = cluster.serve(clock);
     service.set_latency(args.latency.unwrap_or_default());
     let server = Server::start(service, &args.dir, args.port).await;

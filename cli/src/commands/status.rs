@@ -8,7 +8,7 @@ use windlass_engine::{Progress, Registry, RunId, Timestamp};
 use windlass_workflows::PlannedStep;
 
 use crate::app::App;
-use crate::books::{Books, LATEST, ReadRun};
+use crate::books::{Books, LATEST, ReadRun, is_interrupted};
 use crate::clock;
 use crate::commands::resume::plan_of;
 use crate::drive;
@@ -64,7 +64,7 @@ impl Found {
         let books = Books::open(&app.journal()?)?;
         let run = books.resolve(run)?;
         let read = books.run(run)?;
-        let worker = books.worker().await;
+        let worker = books.worker().await.filter(|worker| !is_interrupted(&read.view.state, Some(worker)));
         let progress = if worker.is_some() { progress_of(&books.dir, run).await } else { Vec::new() };
         let planned = plan_of(&books, run).map(|plan| plan.steps).unwrap_or_default();
         let (registry, mirror) = (procedure::catalogue(), MirrorStanding::look(&books, read.view.state.cluster.as_deref())?);

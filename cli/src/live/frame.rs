@@ -99,7 +99,8 @@ fn done(board: &Board, canvas: &Canvas) -> Vec<String> {
     let (folded, named) = over.split_at(over.len().saturating_sub(DONE));
     let mut lines = Vec::new();
     if !folded.is_empty() {
-        let failed = folded.iter().filter(|step| step.state == StepState::Failed).count();
+        let failed =
+            folded.iter().filter(|step| step.state == StepState::Failed && !matches!(step.kind, StepKind::Gate { .. })).count();
         let failed = if failed == 0 { String::new() } else { format!(", {failed} of them failed") };
         lines.push(canvas.row(&format!(" ✓ {} done{failed}", words::count(folded.len(), "step")), "", &canvas.dim));
     }

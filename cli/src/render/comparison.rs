@@ -44,6 +44,7 @@ const MOMENT_SECONDS: u64 = 10;
 
 /// The table must fit beside four columns of figures.
 const STEP_WIDTH: usize = 44;
+const FIGURES_WIDTH: usize = 56;
 
 impl Comparison {
     /// Puts each planned step beside the step of the run that it foresaw; both are in order.
@@ -64,7 +65,7 @@ impl Comparison {
     }
 
     /// The table for people; empty when the plan has no steps.
-    pub(crate) fn text(&self) -> String {
+    pub(crate) fn text(&self, columns: usize) -> String {
         let mut text = String::new();
         if self.0.is_empty() {
             return text;
@@ -72,12 +73,19 @@ impl Comparison {
         let (moments, rows): (Vec<&Line>, Vec<&Line>) = self.0.iter().partition(|line| line.is_a_moment());
         let names: Vec<String> = rows.iter().map(|line| words::one_line(&line.step, STEP_WIDTH)).collect();
         let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
+        // Where they don't fit beside their step, the figures stand below it.
+        let is_narrow = width + FIGURES_WIDTH > columns;
+        let width = if is_narrow { "STEP".len() } else { width };
         text.push_str("\nplanned and actual\n");
         text.line(format!("  {:<width$}  {:>12}  {:>12}  {:>12}  VERDICT", "STEP", "P50", "P90", "ACTUAL"));
         for (line, name) in rows.iter().zip(&names) {
             let time = |seconds: u64| words::duration(Duration::from_secs(seconds));
             let actual = line.actual_seconds.map_or_else(|| "-".to_owned(), time);
             let (p50, p90, verdict) = (time(line.p50_seconds), time(line.p90_seconds), line.in_words());
+            if is_narrow {
+                text.line(format!("  {}", words::one_line(&line.step, columns.saturating_sub(2))));
+            }
+            let name = if is_narrow { "" } else { name };
             text.line(format!("  {name:<width$}  {p50:>12}  {p90:>12}  {actual:>12}  {verdict}"));
         }
         if !moments.is_empty() {
@@ -175,7 +183,7 @@ mod tests {
         let lines = matched(&planned.iter().collect::<Vec<_>>(), &[("pause pool infra", 2), ("pause pool worker", 9)]);
         let seen: Vec<Option<u64>> = lines.iter().map(|line| line.actual_seconds).collect();
         assert_eq!(seen, [Some(2), None, Some(9)]);
-        let text = Comparison(lines).text();
+        let text = Comparison(lines).text(usize::MAX);
         assert!(text.contains("pause pool gpu") && !text.contains("pause pool infra"), "{text}");
     }
 }

@@ -56,7 +56,8 @@ pub(crate) fn explain(standing: &Standing<'_>, width: Option<usize>) -> Answer {
         evidence.push(format!("since {}", words::moment(since)));
     }
     evidence.extend(standing.evidence(width.unwrap_or(usize::MAX)));
-    evidence.extend(decisions(standing));
+    // Earlier approvals would push a cause off the screen.
+    evidence.extend(decisions(standing).filter(|_| standing.situation().cause().is_none()));
     Answer { headline: headline(standing), evidence, options: options::of_run(standing) }
 }
 

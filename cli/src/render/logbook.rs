@@ -11,16 +11,19 @@ use windlass_engine::{
 };
 use windlass_workflows::{Override, WINDOW_SIGNAL};
 
-use crate::printable::{Printable, visible};
+use crate::printable::Printable;
 use crate::procedure;
 use crate::render::change;
 use crate::render::result::result;
+use crate::render::wrap::wrap;
 use crate::ui::Ui;
 use crate::words;
 
 /// Turns records into lines, in order. Remembers only what is open.
 pub(crate) struct Logbook {
     styles: Styles,
+    /// The columns that the terminal has right of the times.
+    room: usize,
     began: Option<Timestamp>,
     day: Option<String>,
     open: BTreeMap<u32, Open>,
@@ -72,7 +75,8 @@ impl Logbook {
 
     /// An empty logbook in the colours of stdout.
     pub(crate) fn new(ui: &Ui) -> Self {
-        Self::with(|style| ui.on_out(style))
+        let room = ui.out_width().map_or(usize::MAX, |width| width.saturating_sub(INDENT).max(30));
+        Self { room, ..Self::with(|style| ui.on_out(style)) }
     }
 
     fn with(on: impl Fn(Style) -> Style) -> Self {
@@ -82,7 +86,7 @@ impl Logbook {
             bad: on(Style::new().red()),
             person: on(Style::new().cyan()),
         };
-        Self { styles, began: None, day: None, open: BTreeMap::new(), detailed: false, fresh: true }
+        Self { styles, room: usize::MAX, began: None, day: None, open: BTreeMap::new(), detailed: false, fresh: true }
     }
 
     /// Tells everything.
@@ -111,7 +115,7 @@ impl Logbook {
     pub(crate) fn entry(&mut self, record: &Record) -> Option<Entry> {
         let began = *self.began.get_or_insert(record.at);
         let (tone, said) = self.say(record)?;
-        let said = visible(&words::local_times(&said));
+        let said = wrap(&words::local_times(&said), self.room, 2);
         let style = match tone {
             Tone::Plain => &Style::new(),
             Tone::Dim => &self.styles.dim,
@@ -119,7 +123,7 @@ impl Logbook {
             Tone::Bad => &self.styles.bad,
             Tone::Person => &self.styles.person,
         };
-        let mut said = said.lines();
+        let mut said = said.iter().map(String::as_str);
         let first = said.next().unwrap_or_default();
         let elapsed = words::elapsed(record.at.since(began));
         let margin = format!("{}  {elapsed:>10}", words::clock(record.at));

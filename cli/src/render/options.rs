@@ -51,10 +51,8 @@ pub(crate) fn of_run(standing: &Standing<'_>) -> Vec<String> {
         options.extend(standing.situation().steps().into_iter().flat_map(|step| of_step(standing, step)));
     }
     if !state.cancelling {
-        options.push(option(
-            &format!("windlass cancel {run:#}"),
-            "reverts temporary changes and ends the run; it can't be continued",
-        ));
+        options
+            .push(option(&format!("windlass cancel {run:#}"), "ends the run and reverts what it safely can; a rollout goes on"));
     }
     options
 }

@@ -158,7 +158,7 @@ impl Rehearsal {
     }
 
     /// The report for people.
-    pub(crate) fn text(&self) -> String {
+    pub(crate) fn text(&self, columns: usize) -> String {
         let time = |seconds: u64| words::duration(Duration::from_secs(seconds));
         let mut text = format!(
             "\nrehearsal of {}: {} after {} of simulated time\n",
@@ -168,12 +168,14 @@ impl Rehearsal {
         );
         text.push_str("\nsteps\n");
         let width = self.steps.iter().map(|step| step.summary.chars().count()).max().unwrap_or(0);
+        // The mark and the duration take the rest.
+        let width = width.min(columns.saturating_sub(18).max(20));
         for step in &self.steps {
             let mark = if step.done { "✓" } else { "✗" };
             let attempts = if step.attempts > 1 { format!(", {} attempts", step.attempts) } else { String::new() };
-            text.line(format!("  {mark} {:<width$}  {}{attempts}", step.summary, time(step.seconds)));
+            text.line(format!("  {mark} {:<width$}  {}{attempts}", words::one_line(&step.summary, width), time(step.seconds)));
         }
-        text.push_str(&self.planned.text());
+        text.push_str(&self.planned.text(columns));
         if self.is_update || self.reboots_all {
             text.push_str("\nreboots\n");
             for (times, nodes) in self.nodes_by_reboots() {

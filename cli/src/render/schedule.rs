@@ -67,7 +67,10 @@ impl Schedule {
     }
 
     /// The deadlines for people, those that press marked.
-    pub(crate) fn deadlines(&self, now: Timestamp) -> Vec<String> {
+    pub(crate) fn deadlines(&self, now: Timestamp, in_full: bool) -> Vec<String> {
+        if let Some(first) = self.deadlines.first().filter(|first| now < first.warn_at() && !in_full) {
+            return vec![format!("none before {}; -v lists them", words::moment(first.at))];
+        }
         let line = |deadline: &Deadline| {
             let mark = if deadline.escalate_at() <= now {
                 "!! "
@@ -79,9 +82,9 @@ impl Schedule {
             let left = words::duration(deadline.at.since(now));
             let days = if deadline.at <= now { "over".to_owned() } else { format!("in {left}") };
             format!(
-                "{mark}{} at {} ({days}; {}): {}",
-                deadline.what,
+                "{mark}{} ({days}): {} ({}); {}",
                 words::moment(deadline.at),
+                deadline.what,
                 deadline.source,
                 deadline.consequence
             )

@@ -149,8 +149,8 @@ impl Standing<'_> {
         section("gates", self.gates());
         let schedule = Schedule::of(self.view);
         section("windows", schedule.windows(self.now));
-        let mut deadlines = schedule.deadlines(self.now);
-        deadlines.extend(self.situation().next_check());
+        let mut deadlines = schedule.deadlines(self.now, ui.verbose());
+        deadlines.extend(self.situation().next_check().filter(|_| ui.verbose()));
         section("deadlines", deadlines);
         section("temporary changes (will be reverted)", self.held());
         if self.view.state.stands_still() {
@@ -181,7 +181,7 @@ impl Standing<'_> {
             rows.push(("mirror", mirror.text(self.now)));
         }
         let done = self.view.steps_done();
-        let open = self.view.steps.len() - done;
+        let open = self.situation().steps().len();
         let outlook = match self.situation().outlook() {
             // The time without a worker is nobody's delay.
             Outlook::Left(_) | Outlook::Overdue(_) if self.worker.is_none() => String::new(),

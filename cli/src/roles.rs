@@ -256,8 +256,11 @@ fn needed(activities: &[&[ActivityName]]) -> BTreeSet<Permission> {
 }
 
 fn migration(activities: &[&[ActivityName]], from: NetworkPlugin, to: NetworkPlugin) -> (BTreeSet<Permission>, Roles) {
-    let of = |activities: &[&[ActivityName]]| needed(activities).into_iter().flat_map(|one| narrowed(one, from, to)).collect();
-    (of(activities), vec![(Purpose::Hosts, of(&[&[ArmReboot::NAME]])), (Purpose::AdoptProcedure, of(&[&[InferStep::NAME]]))])
+    let of =
+        |activities: &[&[ActivityName]], to| needed(activities).into_iter().flat_map(|one| narrowed(one, from, to)).collect();
+    // Only the look at a migration that was started by hand reads objects of the new plugin.
+    let adoption = of(&[&[InferStep::NAME]], to);
+    (of(activities, from), vec![(Purpose::Hosts, of(&[&[ArmReboot::NAME]], from)), (Purpose::AdoptProcedure, adoption)])
 }
 
 /// What a snapshot needs for one kind of object.

@@ -82,7 +82,16 @@ impl Ui {
         self.styled(&Printable::of(lines))
     }
 
-    /// The same in colours.
+    /// Repeats the most important sentence of a page that was too tall for the terminal.
+    pub(crate) fn keep_in_sight(&self, page: &str, headline: &str) -> Result<(), Failure> {
+        let (rows, columns) = self.out.term.size();
+        if !self.out.term.is_term() || page.lines().count() < usize::from(rows) {
+            return Ok(());
+        }
+        self.data(&format!("\n{}\n", wrap(headline, usize::from(columns), 2).join("\n")))
+    }
+
+    /// Writes lines in colours to stdout.
     pub(crate) fn styled(&self, lines: &Printable) -> Result<(), Failure> {
         self.exact(&lines.to_string())
     }

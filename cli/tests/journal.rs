@@ -167,9 +167,9 @@ fn a_run_need_not_be_named_where_one_is_open() {
     check(&["set-timeout", "7", "2h", "--reason", "slow"], 0, "run 11111111: the timeout of step 7 is now 2 h");
     check(&["retry", "11111111", "--reason", "again"], 2, "error: no step is named");
     // Nobody has read a gate that was not named.
-    check(&["approve"], 3, "Unpause pool worker?");
-    check(&["reject"], 3, "Unpause pool worker?");
-    check(&["approve", "release-pool-worker"], 0, "Unpause pool worker?");
+    check(&["approve"], 3, "| Unpause pool worker?");
+    check(&["reject"], 3, "| Unpause pool worker?");
+    check(&["approve", "release-pool-worker"], 0, "| Unpause pool worker?");
     check(&["approve"], 4, "error: run 11111111 has no open gate");
     check(&["cancel"], 0, "run 11111111: cancellation recorded");
     append(&mut open(&place.journal()), id(2), 1, vec![(0, started())]);

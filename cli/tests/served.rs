@@ -415,3 +415,25 @@ fn a_second_simulated_cluster_leaves_the_kubeconfig_of_the_first_alone() {
     assert!(text.contains("another simulated cluster is running"), "{text}");
     assert_eq!(std::fs::read(sim.kubeconfig()).unwrap(), before);
 }
+
+#[test]
+fn a_plan_names_the_canary_and_has_classes_on_request() {
+    let place = Place::new();
+    let sim = Served::start(&place, &[]);
+    let said =
+        place.windlass(&["--kubeconfig", &sim.kubeconfig(), "plan", "-v", "eus-update", "--to", "4.18", "--canary", "25%"]);
+    assert!(said.out.contains("goes first    canary: worker-0") && said.out.contains("at most once"), "{}", said.whole());
+}
+
+#[test]
+fn a_run_is_interrupted_while_the_worker_drives_another() {
+    let place = Place::new();
+    let mut journal = open(&place.journal());
+    append(&mut journal, id(1), 1, vec![(-400 * 86_400, started())]);
+    drop(journal);
+    let other = Running::start(&place, "other", &["rehearse", "eus-update", "--speed", "20"]);
+    let listed = (0..2000).map(|_| place.windlass(&["list"])).find(|said| said.err.contains("worker: pid"));
+    other.terminate();
+    let listed = listed.expect("the worker answers").out;
+    assert!(listed.lines().any(|line| line.starts_with("11111111") && line.contains("interrupted")), "{listed}");
+}

@@ -174,7 +174,7 @@ async fn a_follower_goes(scene: &Scene) -> Result<()> {
     ensure!(scene.kicks()? == 1, "{:?}", scene.kube_ovn()?.kicks());
     // The southbound database is whole; that the sets differ now is seen all the same.
     let report = scene.check(scene.follows(Database::Southbound).await?).await?;
-    ensure!(report.blockers.iter().any(|line| line.contains("make them match first")), "{:?}", report.blockers);
+    ensure!(report.blockers.iter().any(|line| line.contains("the lists of members do not match")), "{:?}", report.blockers);
     Ok(())
 }
 

@@ -78,7 +78,7 @@ async fn told(records: &[Record], journal: &Path, kubeconfig: &Path) -> Result<(
     let workers = records.iter().filter(|record| matches!(record.event, Event::RunResumed { .. })).count();
     ensure!(said.contains("completed") && workers > 0, "{workers} went on: {said}");
     for database in ["northbound", "southbound"] {
-        let kick = |line: &&str| line.contains("done:") && line.contains(&format!("out of the {database} database"));
+        let kick = |line: &&str| line.contains("done:") && line.contains(&format!("from the {database} database"));
         ensure!(said.lines().filter(kick).count() == 1, "{database}: {said}");
     }
     Ok(())

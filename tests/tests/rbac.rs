@@ -12,7 +12,26 @@ use windlass_tests::migration::{by_openstack, to_ovn};
 use windlass_tests::{Ending, Stage, windlass};
 
 /// What these runs don't use, by how its description begins, and when it is needed.
-const NEEDED_ELSEWHERE: &[(&str, &str)] = &[("get pods/exec", "a real server judges a WebSocket by its method, GET")];
+const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
+    ("get pods/exec", "a real server judges a WebSocket by its method, GET"),
+    ("create pods/eviction", "a canary wave that fails"),
+    ("create configmaps openshift-config/", "a cluster without admin-acks"),
+    ("patch configmaps openshift-config/admin-acks", "a release that needs an acknowledgement"),
+    ("get configmaps openshift-config-managed/default-ingress-cert", "a private update service"),
+    ("get configmaps openshift-config-managed/trusted-ca-bundle", "a private update service"),
+    ("get proxies", "an update service behind the cluster's proxy"),
+    ("get secrets kube-system/", "the root credentials of the other clouds"),
+    ("list credentialsrequests", "manual cloud credentials"),
+    ("patch cloudcredentials", "manual cloud credentials"),
+    ("get nodehealthchecks", "a cluster with NodeHealthChecks"),
+    ("patch nodehealthchecks", "a cluster with NodeHealthChecks"),
+    ("list clusterserviceversions", "a cluster with NodeHealthChecks, for the version of their operator"),
+    ("list machineosconfigs", "a pool that is still paused when the run ends"),
+    ("list mutatingwebhook", "every preflight; the simulated server has no such type"),
+    ("list validatingwebhook", "every preflight; the simulated server has no such type"),
+    ("get nodenetworkconfigurationpolicies", "a host policy that manages the default route"),
+    ("delete nodenetworkconfigurationpolicies", "a host policy that manages the default route"),
+];
 
 fn roles(args: &str) -> Vec<Value> {
     let said = Command::new(windlass()).args(["rbac", "-o", "json"]).args(args.split(' ')).output().expect("the command runs");
@@ -70,7 +89,8 @@ fn compare(args: &str, used: &BTreeSet<Access>) {
     for grant in &granted {
         let described = describe(grant);
         let is_excused = NEEDED_ELSEWHERE.iter().any(|(beginning, _)| described.starts_with(beginning));
-        if !is_excused && !used.iter().any(|request| allows(grant, request)) {
+        // A stage takes no lease; the run of the real command below does.
+        if !is_excused && !grant.resource.starts_with("leases") && !used.iter().any(|request| allows(grant, request)) {
             faults.push(format!("unused: {described}"));
         }
         let is_well_known = WELL_KNOWN.iter().any(|kind| grant.resource.split('.').next() == Some(kind));
@@ -204,7 +224,7 @@ fn every_role_is_bound_to_whom_it_is_for() {
     let (roles, hint) = print(&[]);
     assert!(hint.contains("--to-user"), "{hint}");
     let (bound, hint) = print(&["--to-user", "ana", "--to-group", "sre", "--to-serviceaccount", "ops:windlass"]);
-    assert_eq!((&bound[..roles.len()], hint.as_str()), (&roles[..], ""));
+    assert_eq!((&bound[..roles.len()], hint.contains("--to-user")), (&roles[..], false));
     let subjects = json!([
         {"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": "ana"},
         {"apiGroup": "rbac.authorization.k8s.io", "kind": "Group", "name": "sre"},

@@ -221,3 +221,9 @@ mod tests {
     assert_eq!(seen(literals(source)), expect(&[(5, "x"), (12, "a \"raw\" one"), (13, "two lines and \"quotes\"")]));
     assert_eq!(seen(help(source)), expect(&[(3, "Help of a command."), (7, "Help of an option")]));
 }
+
+#[test]
+fn the_readme_installs_the_command_before_it_uses_it() {
+    let first = include_str!("../../README.md").split("```").nth(1).unwrap();
+    assert!(first.trim_start().starts_with("cargo install --locked"), "{first}");
+}

@@ -160,28 +160,46 @@ fn is_rolling(pool: &MachineConfigPool) -> bool {
 
 fn rollout(snapshot: &Snapshot, pool: &MachineConfigPool, reasons: &[Reason]) -> PoolRollout {
     let target = &pool.spec.configuration.name;
-    let mut nodes: Vec<NodeRollout> = snapshot.nodes_of(pool).map(|node| of_node(snapshot, node, target, reasons)).collect();
-    let count = |phase: Phase| nodes.iter().filter(|node| node.phase == phase && node.trouble.is_none()).count();
-    let (total, updated, waiting) = (nodes.len(), count(Phase::Updated), count(Phase::Waiting));
-    // By length first, so that worker-10 comes after worker-9.
-    nodes.sort_by(|a, b| {
-        let rank = |node: &NodeRollout| (node.trouble.is_none(), node.phase, node.name.len());
-        rank(a).cmp(&rank(b)).then_with(|| a.name.cmp(&b.name))
-    });
-    nodes.truncate(NODES);
+    let is_trouble = |reason: &&Reason| reason.concern < Concern::Odd;
+    let troubled: Vec<&str> =
+        reasons.iter().filter(is_trouble).filter_map(|reason| reason.subject.strip_prefix("node ")).collect();
+    let (mut total, mut updated, mut waiting) = (0, 0, 0);
+    // This runs for every change of every node, so only the few that are shown are kept and described.
+    let mut first: Vec<(_, &Node)> = Vec::with_capacity(NODES + 1);
+    for node in snapshot.nodes_of(pool) {
+        let (name, (phase, _)) = (node.name(), phase_of(snapshot, node, target));
+        let is_fine = !troubled.contains(&name);
+        total += 1;
+        updated += usize::from(is_fine && phase == Phase::Updated);
+        waiting += usize::from(is_fine && phase == Phase::Waiting);
+        // By length first, so that worker-10 comes after worker-9.
+        let rank = (is_fine, phase, name.len(), name);
+        if first.get(NODES - 1).is_none_or(|(last, _)| rank < *last) {
+            first.insert(first.partition_point(|(other, _)| *other < rank), (rank, node));
+            first.truncate(NODES);
+        }
+    }
+    let nodes = first.into_iter().map(|(_, node)| of_node(snapshot, node, target, reasons)).collect();
     PoolRollout { pool: pool.name().to_owned(), total, updated, waiting, nodes }
 }
 
-fn of_node(snapshot: &Snapshot, node: &Node, target: &str, reasons: &[Reason]) -> NodeRollout {
+fn phase_of(snapshot: &Snapshot, node: &Node, target: &str) -> (Phase, Option<Timestamp>) {
+    if node.is_at_rest() {
+        return (if node.current_config() == target { Phase::Updated } else { Phase::Waiting }, None);
+    }
     let name = node.name();
-    let (phase, since) = match (node.config_state(), not_ready(node)) {
+    match (node.config_state(), not_ready(node)) {
         _ if node.is_draining() => (Phase::Draining, snapshot.draining_since.get(name).copied().or_else(|| node.cordoned_at())),
         (_, Some(away)) => (Phase::Rebooting, away.since),
         ("Rebooting", None) => (Phase::Rebooting, None),
         ("Done", None) if node.desired_config() != target => (Phase::Waiting, None),
         ("Done", None) if node.current_config() == target => (Phase::Updated, None),
         (_, None) => (Phase::Updating, None),
-    };
+    }
+}
+
+fn of_node(snapshot: &Snapshot, node: &Node, target: &str, reasons: &[Reason]) -> NodeRollout {
+    let (name, (phase, since)) = (node.name(), phase_of(snapshot, node, target));
     let is_about = |reason: &&Reason| reason.subject.strip_prefix("node ") == Some(name);
     let trouble = reasons.iter().filter(is_about).find(|reason| reason.concern < Concern::Odd);
     NodeRollout { name: name.to_owned(), phase, since, trouble: trouble.map(|reason| reason.what.clone()) }

@@ -109,6 +109,8 @@ pub fn narrowed(permission: Permission, from: NetworkPlugin, to: NetworkPlugin) 
         ("delete", "namespaces", None) => vec![permission.named(from.namespace())],
         ("get", "namespaces", None) => vec![permission.named(from.namespace()), permission.named(to.namespace())],
         ("get", "daemonsets", None) => vec![daemons(from), daemons(to)],
+        // Kuryr has no egress objects to compare.
+        _ if from == NetworkPlugin::Kuryr && EGRESS.contains(&permission) => Vec::new(),
         _ => vec![permission],
     }
 }

@@ -119,7 +119,7 @@ impl Check {
 }
 
 /// What helps a check that could not read what it judges.
-const GRANT: &str = "if a permission is missing, apply what `windlass rbac eus-update` prints, or ask an administrator to";
+const GRANT: &str = "if a permission is missing, ask an administrator to run the preflight, or for the roles of `windlass rbac eus-update` (see its --with)";
 
 /// What a check found, before it is judged.
 #[derive(Default)]

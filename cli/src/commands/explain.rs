@@ -22,7 +22,11 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let width = app.ui.out_width().filter(|_| app.ui.format == Format::Table);
     let answer = explain(&found.standing(), width);
     match app.ui.format {
-        Format::Table => app.ui.data(&answer.text(width))?,
+        Format::Table => {
+            let page = answer.text(width);
+            app.ui.data(&page)?;
+            app.ui.keep_in_sight(&page, &answer.headline)?;
+        }
         Format::Json | Format::Yaml => {
             let evidence: Vec<&str> = answer.evidence.iter().flat_map(|item| item.lines()).collect();
             app.ui.value(&json!({"why": answer.headline, "evidence": evidence, "options": answer.options}))?;

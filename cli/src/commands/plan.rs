@@ -56,7 +56,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     match app.ui.format {
         Format::Table => {
             let (width, open_run) = (app.ui.out_width(), open.as_ref().map(OpenHere::id));
-            let layout = Layout { width, in_full: args.requests, requests: args.requests, open_run };
+            let layout = Layout { width, in_full: args.requests || app.ui.verbose(), requests: args.requests, open_run };
             app.ui.data(&render::plan::text(plan, outline, layout))?;
         }
         Format::Json | Format::Yaml => app.ui.value(&render::plan::value(plan, outline).map_err(|e| unwritable(&e))?)?,

@@ -1,6 +1,8 @@
 //! `windlass rehearse`
 
 use std::collections::BTreeSet;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -133,7 +135,7 @@ fn journal_dir(app: &App) -> Result<PathBuf, Failure> {
     if let Some(dir) = app.global.journal.as_ref().filter(|_| named) {
         return Ok(dir.clone());
     }
-    let scratch = tempfile::Builder::new().prefix("windlass-rehearsal-").tempdir();
+    let scratch = tempfile::Builder::new().prefix("windlass-rehearsal-").permissions(Permissions::from_mode(0o700)).tempdir();
     let scratch = scratch.map_err(|e| Failure::io("creating a scratch directory in", &std::env::temp_dir(), &e))?;
     Ok(scratch.keep())
 }

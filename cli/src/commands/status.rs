@@ -14,6 +14,7 @@ use crate::commands::resume::plan_of;
 use crate::drive;
 use crate::failure::{Exit, Failure, Outcome};
 use crate::procedure;
+use crate::render::explain::explain;
 use crate::render::mirror::MirrorStanding;
 use crate::render::status::Standing;
 use crate::ui::Format;
@@ -41,7 +42,11 @@ pub(crate) async fn print(app: &App, run: &str) -> Outcome {
     let found = Found::look(app, run).await?;
     let standing = found.standing();
     match app.ui.format {
-        Format::Table => app.ui.styled(&standing.text(&app.ui))?,
+        Format::Table => {
+            let page = standing.text(&app.ui);
+            app.ui.styled(&page)?;
+            app.ui.keep_in_sight(&page.to_string(), &explain(&standing, None).headline)?;
+        }
         Format::Json | Format::Yaml => app.ui.value(&standing.object())?,
     }
     found.done()

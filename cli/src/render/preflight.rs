@@ -73,7 +73,8 @@ fn add_passed(text: &mut String, check: &Check, width: usize) {
 
 /// A paragraph, and the rows of a table if some follow, which are kept as they are.
 fn add_evidence(text: &mut String, evidence: &str, width: usize) {
-    let (paragraph, table) = evidence.split_once('\n').unwrap_or((evidence, ""));
+    let evidence = words::local_times(evidence);
+    let (paragraph, table) = evidence.split_once('\n').unwrap_or((&evidence, ""));
     add_wrapped(text, paragraph, "- ", width);
     for row in quoted(table) {
         text.line(format!("{:INDENT$}  {row}", ""));

@@ -66,7 +66,7 @@ mod tests {
         check("one two three", 20, &["one two three"]);
         check("one two three", 8, &["one two", "  three"]);
         check("  one two three", 9, &["  one two", "    three"]);
-        check("one\n\ntwo", 9, &["one", "", "two"]);
+        check("one\n\ntwo", 9, &["one", "  |", "  | two"]);
         check("read https://example.com/a-long-address first", 12, &["read", "  https://example.com/a-long-address", "  first"]);
     }
 

@@ -126,5 +126,5 @@ fn the_author_of_a_plan_stays_text_and_file_names_are_quoted() {
     for (command, code) in [("verify", 3), ("history", 0)] {
         expect(&cluster.run(&format!("--journal theirs {command} 'x y;z'")), code, "windlass verify 'x y;z' --signer");
     }
-    expect(&cluster.run("adopt --from 'x y;z'"), 1, "'x y;z'");
+    expect(&cluster.run("adopt --from 'x y;z'"), 1, "/x y;z' exists");
 }

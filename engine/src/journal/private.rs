@@ -28,14 +28,13 @@ pub(crate) fn options() -> OpenOptions {
 /// Creates a file with mode 0600, or empties one of this user's and gives it that mode.
 pub fn create(path: &Path) -> io::Result<File> {
     refuse_link(path)?;
-    let file = options().write(true).create(true).truncate(false).open(path)?;
-    let found = file.metadata()?;
-    if found.mode() & 0o077 != 0 {
-        file.set_permissions(Permissions::from_mode(0o600))?;
-    }
-    if found.len() > 0 {
+    // Only what was there is judged: a network file system may give a new file another owner.
+    if let Ok(found) = fs::metadata(path) {
         refuse_foreign(&found)?;
-        file.set_len(0)?;
+    }
+    let file = options().write(true).create(true).truncate(true).open(path)?;
+    if file.metadata()?.mode() & 0o077 != 0 {
+        file.set_permissions(Permissions::from_mode(0o600))?;
     }
     Ok(file)
 }

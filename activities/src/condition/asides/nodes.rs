@@ -66,10 +66,16 @@ impl Nodes {
 
     /// Takes in the nodes that are not as they were in the last picture, and those that left since.
     fn compare(&mut self, snapshot: &Snapshot) {
+        if Arc::ptr_eq(&self.seen, &snapshot.nodes) {
+            return;
+        }
         let seen = std::mem::replace(&mut self.seen, snapshot.nodes.clone());
         let mut before = seen.iter().peekable();
         let mut left = Vec::new();
         for (name, node) in snapshot.nodes.iter() {
+            if before.next_if(|(_, same)| Arc::ptr_eq(same, node)).is_some() {
+                continue;
+            }
             while let Some((gone, _)) = before.next_if(|(earlier, _)| *earlier < name) {
                 left.push(gone);
             }

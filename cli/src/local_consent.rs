@@ -29,6 +29,13 @@ impl LocalConsent {
         if self.allow_local.as_ref() == Some(&digest) || (ui.asks && ui.agrees("Allow this on your machine? [y/N]").await) {
             return Ok(());
         }
+        if ui.asks {
+            return Err(Failure::new(
+                Kind::NeedsPerson,
+                "not allowed: nothing was run, sent or changed",
+                "ask its author about the list above",
+            ));
+        }
         let command = typed(std::env::args().chain(["--allow-local".to_owned(), digest]));
         Err(Failure::new(Kind::NeedsPerson, "nothing was run, sent or changed: the list above needs your permission", command))
     }

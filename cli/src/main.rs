@@ -39,6 +39,10 @@ mod zone;
 
 use std::process::ExitCode;
 
+/// A simulated cluster is millions of small JSON values, which this keeps close together.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     app::main()
 }

@@ -13,7 +13,6 @@ use windlass_tests::{Ending, Stage, windlass};
 
 /// What these runs don't use, by how its description begins, and when it is needed.
 const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
-    ("get pods/exec", "a real server judges a WebSocket by its method, GET"),
     ("create pods/eviction", "a canary wave that fails"),
     ("create configmaps openshift-config/", "a cluster without admin-acks"),
     ("patch configmaps openshift-config/admin-acks", "a release that needs an acknowledgement"),
@@ -107,7 +106,12 @@ async fn used(shape: ClusterShape, workflow: &'static str, input: Value, approva
     let approvals: Vec<String> = approvals.iter().map(|gate| (*gate).to_owned()).collect();
     stage.start(&input, &approvals, None, None).await.expect("the stage works");
     assert_eq!(stage.ending(), Ending::Completed, "{workflow}");
-    stage.sim.audit().accesses()
+    let mut used = stage.sim.audit().accesses();
+    // The simulated server tells commands apart by what they do; a real one may ask for either verb for any of them.
+    for command in used.clone().iter().filter(|access| access.resource == "pods/exec") {
+        used.extend(["get", "create"].map(|verb| Access { verb: verb.to_owned(), ..command.clone() }));
+    }
+    used
 }
 
 fn terms() -> Value {

@@ -72,7 +72,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         plan_file::write(file, path, &key)?;
         let path = quote(path.display());
         app.ui.talk(&format!("plan {} is in {path}, signed with your key {}", prepared.plan.digest, key.public()));
-        app.ui.talk("To start it from another machine, a colleague needs that key. Send it separately from the file.");
+        app.ui.talk("A colleague starts it with --signer KEY. Send that key separately from the file.");
         app.ui.talk(&format!("next: windlass start --plan {path}"));
     }
     Ok(Exit::Done)

@@ -10,6 +10,7 @@ use windlass_activities::shell::quote;
 use windlass_sim::{FrozenCluster, Server, SimClock};
 
 use crate::app::App;
+use crate::books::Books;
 use crate::failure::{Exit, Failure, Kind, Outcome};
 use crate::simulation::{self, ShapeArgs};
 use crate::words;
@@ -125,6 +126,12 @@ fn introduce(app: &App, server: &Server, what: &str) -> Result<(), Failure> {
     let quoted = |path: &Path| quote(path.display());
     app.ui.data(&format!("{}\n", kubeconfig.display()))?;
     app.ui.talk(&format!("{what}; Ctrl-C ends it"));
+    if Books::open(&journal).is_ok_and(|books| books.runs().runs.iter().any(|run| run.ended.is_none())) {
+        app.ui.talk(&format!(
+            "note: open runs of an earlier simulated cluster can't continue here; to forget them: rm -r {}",
+            quoted(&journal)
+        ));
+    }
     app.ui.talk("next: paste this into another terminal");
     app.ui.talk(&format!("      export KUBECONFIG={} WINDLASS_JOURNAL={}", quoted(&kubeconfig), quoted(&journal)));
     Ok(())

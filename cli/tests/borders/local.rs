@@ -50,7 +50,9 @@ fn a_colleagues_plan_runs_and_sends_nothing_before_it_is_allowed() {
     let key = planned.err.split("your key ").nth(1).and_then(|rest| rest.lines().next()).unwrap();
     let (kubeconfig, plan) = (cluster.server.kubeconfig().to_str().unwrap(), cluster.place.path("plan.json"));
     let start = ["--kubeconfig", kubeconfig, "start", "--plan", plan.to_str().unwrap(), "--signer", key];
-    expect(&cluster.place.on_terminal(&start, "n\n"), 3, "Allow this on your machine? [y/N]");
+    let refused = cluster.place.on_terminal(&start, "n\n");
+    expect(&refused, 3, "Allow this on your machine? [y/N]");
+    assert!(!refused.out.contains("--allow-local"), "{}", refused.out);
     expect_question(&cluster, &requests, &format!("start --plan plan.json --signer {key} --yes {ALLOW}"));
 }
 

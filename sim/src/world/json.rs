@@ -7,7 +7,10 @@ use crate::clock::rfc3339;
 
 /// The string at a pointer; empty when there is none.
 pub(crate) fn text<'a>(object: &'a Value, at: &str) -> &'a str {
-    object.pointer(at).and_then(Value::as_str).unwrap_or_default()
+    // `Value::pointer` allocates twice for each step, to undo escapes that few pointers have.
+    let step = |value: &'a Value, key: &str| value.get(key).or_else(|| value.get(key.parse::<usize>().ok()?));
+    let found = if at.contains('~') { object.pointer(at) } else { at.split('/').skip(1).try_fold(object, step) };
+    found.and_then(Value::as_str).unwrap_or_default()
 }
 
 /// The object's name.

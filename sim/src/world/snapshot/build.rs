@@ -1,6 +1,6 @@
 //! The objects of a simulated cluster that looks like a snapshot.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::TimeDelta;
 use serde_json::{Value, json};
@@ -90,10 +90,11 @@ impl Snapshot {
 
     fn node_drafts(&self, plan: &mut Plan<'_>) -> Vec<Draft> {
         let mut all = vec![];
+        let by_name: BTreeMap<&str, &Value> = self.of("Node").map(|node| (name(node), node)).collect();
         for (pool, nodes) in self.nodes_by_pool() {
             let config = pools::initial_rendered(plan, &pool);
             for (index, node) in nodes.iter().enumerate() {
-                let Some(real) = self.of("Node").find(|object| name(object) == node) else { continue };
+                let Some(real) = by_name.get(node.as_str()) else { continue };
                 let machine = annotation(real, "machine.openshift.io/machine").rsplit('/').next().unwrap_or_default();
                 let (release, now) = (&plan.release, plan.now);
                 let made = NodePlan { name: node, pool: &pool, index, machine, config: &config, release, now, shape: plan.shape };
@@ -112,10 +113,12 @@ impl Snapshot {
     fn workload_drafts(&self) -> Vec<Draft> {
         let deployments = self.of("Deployment").map(|object| Draft::new(DEPLOYMENTS, runnable(object)));
         let daemons = self.of("DaemonSet").map(|object| Draft::new(DAEMONSETS, with_containers(object)));
+        let owners: BTreeSet<(&str, &str)> = self.of("Deployment").map(|owner| (json::namespace(owner), name(owner))).collect();
         let sets = self.of("ReplicaSet").map(|object| {
             let draft = Draft::new(REPLICASETS, runnable(object));
-            match self.owner_of_set(object) {
-                Some(deployment) => draft.owned_by(&DEPLOYMENTS, json::namespace(object), &deployment),
+            // A replica set is called after its deployment and a digest.
+            match name(object).rsplit_once('-').filter(|(owner, _)| owners.contains(&(json::namespace(object), owner))) {
+                Some((deployment, _)) => draft.owned_by(&DEPLOYMENTS, json::namespace(object), deployment),
                 None => draft,
             }
         });
@@ -125,13 +128,6 @@ impl Snapshot {
             Draft::new(REPLICASETS, set)
         });
         deployments.chain(daemons).chain(sets).chain(stateful).collect()
-    }
-
-    /// A replica set is called after its deployment and a digest.
-    fn owner_of_set(&self, set: &Value) -> Option<String> {
-        let (deployment, _) = name(set).rsplit_once('-')?;
-        let owner = self.of("Deployment").find(|d| name(d) == deployment && json::namespace(d) == json::namespace(set))?;
-        Some(name(owner).to_owned())
     }
 
     fn pod_drafts(&self, plan: &Plan<'_>) -> Vec<Draft> {

@@ -52,6 +52,9 @@ pub const MARK: &str = "cluster-snapshot";
 pub const FORMAT: u32 = 1;
 /// Bytes of the largest file that is read: four thousand nodes' worth.
 pub const MAX_BYTES: u64 = 256 * 1024 * 1024;
+
+/// From this many bytes on, reading YAML takes long enough to share it between two threads.
+const LARGE: usize = 1 << 20;
 /// The most objects, and the most that they may ask to be made.
 const MAX_OBJECTS: usize = 500_000;
 /// When a snapshot may have been taken: ages are reckoned from it, and there is no time 300,000 years away.
@@ -123,9 +126,25 @@ impl Snapshot {
         if text.trim_start().starts_with('{') {
             return serde_json::from_str(text).map_err(|e| e.to_string());
         }
+        if let Some(snapshot) = (text.len() > LARGE).then(|| Self::parse_in_halves(text)).flatten() {
+            return Ok(snapshot);
+        }
         // The first line says where; what follows is the text around it.
         serde_saphyr::from_str_with_options(text, yaml_options())
             .map_err(|e| e.to_string().lines().next().unwrap_or_default().to_owned())
+    }
+
+    /// Reads both halves of the list of objects at once. None if the file is laid out otherwise than we write it, or has a mistake.
+    fn parse_in_halves(text: &str) -> Option<Self> {
+        let (middle, _) = text.match_indices("\n- apiVersion:").find(|(at, _)| *at >= text.len() / 2)?;
+        let (first, second) = text.split_at(middle + 1);
+        first.lines().rfind(|line| !line.starts_with([' ', '-']) && !line.is_empty()).filter(|key| *key == "objects:")?;
+        std::thread::scope(|scope| {
+            let rest = scope.spawn(|| serde_saphyr::from_str_with_options::<Vec<Value>>(second, yaml_options()).ok());
+            let mut snapshot: Self = serde_saphyr::from_str_with_options(first, yaml_options()).ok()?;
+            snapshot.objects.extend(rest.join().ok()??);
+            Some(snapshot)
+        })
     }
 
     /// Refuses what no cluster could look like, naming the object.
@@ -344,4 +363,18 @@ fn check_object(index: usize, object: &Value) -> Result<(String, String, String)
     listed("/spec", "spec")?;
     listed("/status", "status")?;
     Ok((kind, namespace, name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_halves_read_as_the_whole_does() {
+        let mut snapshot = Snapshot::new("test", DateTime::UNIX_EPOCH);
+        snapshot.objects.extend((0..9).map(|number| serde_json::json!({"apiVersion": number, "text": "a\n- apiVersion: 1\n"})));
+        let text = serde_saphyr::to_string(&snapshot).unwrap();
+        assert_eq!(Snapshot::parse_in_halves(&text).unwrap().objects, snapshot.objects);
+        assert!(Snapshot::parse_in_halves(&format!("{text}unread: [pods]\n")).is_none());
+    }
 }

@@ -56,7 +56,8 @@ fn what_a_login_may_not_read_is_said_by_the_checks_that_judge_it() {
         unread.as_deref(),
         Some(
             "budgets: not checked: could not be read: permission missing: list poddisruptionbudgets.policy; if a permission is \
-             missing, apply what `windlass rbac eus-update` prints, or ask an administrator to"
+             missing, ask an administrator \
+             to run the preflight, or for the roles of `windlass rbac eus-update` (see its --with)"
         )
     );
     facts.budgets = vec![budget("cart", 0, 1, 1, 1)];

@@ -3,7 +3,7 @@
 use serde_json::json;
 use windlass_engine::journal::Journal as _;
 use windlass_engine::{Event, Json};
-use windlass_sim::store::resources::CLUSTEROPERATORS;
+use windlass_sim::store::resources::{CLUSTEROPERATORS, CONFIGMAPS};
 
 use crate::support::{Place, append, crafted, id, open, started};
 use crate::{MARK, SECRETS, TestCluster, expect, listen, run, stored};
@@ -111,4 +111,18 @@ fn an_export_leaves_out_what_an_earlier_version_recorded() {
     let said = run(&place, "export latest --redact-file values");
     expect(&said, 0, "REDACTED-7");
     expect_no_secret("the export", &said.out);
+}
+
+/// Catches: what activities report is not scrubbed.
+#[test]
+fn the_text_of_an_acknowledgement_is_stored_without_secrets() {
+    let cluster = TestCluster::new();
+    let ask = |gates: &mut serde_json::Value| gates["data"] = json!({"ack-4.16-example-in-4.17": SECRETS});
+    cluster.sim.store().modify(&CONFIGMAPS, Some("openshift-config-managed"), "admin-gates", ask).unwrap();
+    let asked = cluster.run("start eus-update --to 4.18");
+    let (_, start) = asked.err.rsplit_once("next: windlass ").unwrap();
+    expect(&run(&cluster.place, start), 3, "waiting for approval at gate ack-hop-1");
+    let journal = stored(&cluster.place.journal());
+    expect_no_secret("the journal", &journal);
+    assert!(journal.contains("password=REDACTED"));
 }

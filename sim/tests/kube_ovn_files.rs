@@ -2,28 +2,29 @@
 
 mod kube_ovn_support;
 
-use kube_ovn_support::{NODES, central, exec, exec_in, id_of, plain, settle, until};
+use std::sync::Arc;
+
+use kube_ovn_support::{NODES, central, exec, exec_in, id_of, plain, settle, start, until};
 use serde_json::json;
-use windlass_sim::Sim;
 use windlass_sim::containers::Output;
 use windlass_sim::kube_ovn::Database::Northbound;
+use windlass_sim::kube_ovn::KubeOvnShape;
+use windlass_sim::kube_ovn::real::{self, RealRaft, Settings};
 use windlass_sim::store::resources::PODS;
+use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
-/// A short-lived pod on a node that mounts `/etc/origin`.
-async fn host_pod(sim: &Sim, node: &str) -> String {
+/// A short-lived pod on a node that mounts one of its directories.
+async fn host_pod(sim: &Sim, node: &str, path: &str) -> String {
     let name = format!("host-{node}");
     let container = json!({ "name": "host", "image": "kube-ovn", "command": ["sleep", "600"],
         "volumeMounts": [{ "name": "origin", "mountPath": "/host/origin" }] });
     let pod = json!({
         "metadata": { "name": name, "namespace": "kube-system" },
-        "spec": { "nodeName": node, "containers": [container], "volumes": [{ "name": "origin", "hostPath": { "path": "/etc/origin" } }] },
+        "spec": { "nodeName": node, "containers": [container], "volumes": [{ "name": "origin", "hostPath": { "path": path } }] },
         "status": { "phase": "Pending" },
     });
     sim.store().create(&PODS, pod).expect("a pod");
-    until(sim, 60, "the pod runs", async |sim| {
-        sim.store().get(&PODS, Some("kube-system"), &name).is_some_and(|pod| pod["status"]["phase"] == "Running")
-    })
-    .await;
+    settle(sim, 30).await;
     name
 }
 
@@ -36,7 +37,7 @@ fn text(output: &Output) -> (i32, String) {
 #[tokio::test(start_paused = true)]
 async fn a_host_pod_sees_its_own_node_and_moves_its_directory() {
     let sim = plain();
-    let pod = host_pod(&sim, NODES[1]).await;
+    let pod = host_pod(&sim, NODES[1], "/etc/origin").await;
     let object = sim.store().get(&PODS, Some("kube-system"), &pod).expect("the pod");
     assert_eq!(object["status"]["hostIP"], "172.18.0.4");
     let run = async |words: &[&str]| text(&exec_in(&sim, "kube-system", &pod, words).await);
@@ -94,4 +95,32 @@ async fn a_write_that_no_majority_has_is_not_done() {
     assert_ne!(alone.code, 0);
     let asked = exec(&sim, NODES[0], &["ovn-nbctl", "--no-leader-only", "ls-list"]).await;
     assert_eq!(text(&asked), (0, String::new()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn talos_has_the_databases_elsewhere_and_mounts_nothing_below_etc() {
+    let sim = start("3+1", KubeOvnShape::talos());
+    let pod = host_pod(&sim, NODES[0], "/var/lib").await;
+    let listed = exec_in(&sim, "kube-system", &pod, &["ls", "-1A", "/host/origin/ovn"]).await;
+    assert_eq!(text(&listed), (0, "ovnnb_db.db\novnsb_db.db\n".into()));
+    let pod = host_pod(&sim, NODES[1], "/etc/origin").await;
+    let pod = sim.store().get(&PODS, Some("kube-system"), &pod).expect("the pod");
+    assert_eq!(pod["status"]["phase"], "Pending");
+    assert_eq!(pod["status"]["containerStatuses"][0]["state"]["waiting"]["reason"], "ContainerCreating");
+}
+
+#[tokio::test]
+async fn real_servers_follow_the_namespace_and_the_directory() {
+    if let Some(missing) = real::missing() {
+        eprintln!("skipped: {missing}");
+        return;
+    }
+    let raft = RealRaft::new(Settings::default()).expect("real servers");
+    let kube_ovn = KubeOvnShape { address_base: raft.address(1), namespace: "kube-ovn".into(), ..KubeOvnShape::talos() };
+    let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() }.with_nodes("1+1").expect("node counts");
+    let clock = SimClock::new("2026-03-02T06:00:00Z".parse().expect("a time"), 5.0);
+    let sim = Sim::start_with(shape, Scenario::calm(), clock, Arc::new(raft)).expect("a cluster");
+    until(&sim, 600, "the databases are up", async |sim| central(sim).violations().await.is_empty()).await;
+    let directory = central(&sim).directory(NODES[0]).expect("a disk");
+    assert!(directory.ends_with("var/lib/ovn") && directory.join("ovnnb_db.db").exists());
 }

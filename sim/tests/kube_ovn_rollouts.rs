@@ -5,13 +5,13 @@ mod kube_ovn_support;
 use kube_ovn_support::{NODES, central, get, id_of, kick, plain, servers, settle, start, status, until};
 use serde_json::{Value, json};
 use windlass_sim::Sim;
-use windlass_sim::kube_ovn::{Database, Health, KubeOvnShape};
+use windlass_sim::kube_ovn::{Database, Health, Installer, KubeOvnShape, Selection};
 use windlass_sim::store::resources::{DAEMONSETS, DEPLOYMENTS, NODES as NODE, PODS, REPLICASETS};
 
 const SYSTEM: Option<&str> = Some("kube-system");
 
 fn deployment(sim: &Sim, name: &str) -> Value {
-    get(sim, &DEPLOYMENTS, SYSTEM, name)
+    get(sim, &DEPLOYMENTS, Some(central(sim).namespace()), name)
 }
 
 /// As `kubectl rollout status` has it.
@@ -45,7 +45,7 @@ fn pods(sim: &Sim, app: &str) -> Vec<(String, bool)> {
 fn set_members(sim: &Sim, addresses: &str) {
     let members = addresses.split(',').count();
     sim.store()
-        .modify(&DEPLOYMENTS, SYSTEM, "ovn-central", |d| {
+        .modify(&DEPLOYMENTS, Some(central(sim).namespace()), "ovn-central", |d| {
             d["spec"]["replicas"] = json!(members);
             let env =
                 d.pointer_mut("/spec/template/spec/containers/0/env").and_then(Value::as_array_mut).expect("an environment");
@@ -152,7 +152,9 @@ async fn an_address_that_is_not_listed_crashes_and_backs_off() {
         })
     };
     until(&sim, 600, "a pod crashes again and again", async |sim| crashed(sim).is_some()).await;
-    assert_eq!(crashed(&sim).as_deref(), Some("ERROR! host ip 172.18.0.5 not in env NODE_IPS 172.18.0.3,172.18.0.4,172.18.0.9"));
+    assert_eq!(crashed(&sim).as_deref(), Some(""), "the cause is only in the log");
+    let log = "ERROR! host ip 172.18.0.5 not in env NODE_IPS 172.18.0.3,172.18.0.4,172.18.0.9";
+    assert_eq!(central(&sim).health(NODES[2]), Some(Health::Ended(log.into())));
     settle(&sim, 700).await;
     let said = deployment(&sim, "ovn-central")["status"]["conditions"].clone();
     let late = said.as_array().expect("conditions").iter().any(|c| c["reason"] == "ProgressDeadlineExceeded");
@@ -222,4 +224,110 @@ async fn a_killed_pod_is_replaced_on_its_node_and_catches_up() {
     until(&sim, 120, "another pod is ready", async |sim| central(sim).health(NODES[1]) == Some(Health::Ready)).await;
     assert_ne!(central(&sim).pod(NODES[1]), Some(before));
     assert_eq!(servers(&status(&sim, NODES[1], Database::Northbound).await).len(), 3);
+}
+
+const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
+
+fn change_template(sim: &Sim, name: &str, change: impl FnOnce(&mut Value)) {
+    let namespace = Some(central(sim).namespace());
+    sim.store().modify(&DEPLOYMENTS, namespace, name, |d| change(&mut d["spec"]["template"]["spec"])).expect("a deployment");
+}
+
+/// Catches: the scheduler ignores node affinity; the namespace or the directory is fixed.
+#[tokio::test(start_paused = true)]
+async fn each_installers_selection_keeps_pods_on_the_members() {
+    for (installer, version, selection, expected) in [
+        (Installer::Script, "1.16.2", None, (true, false)),
+        (Installer::Chart, "1.13.2", None, (true, false)),
+        (Installer::Chart, "1.16.2", None, (false, true)),
+        (Installer::ChartV2, "1.16.2", Some(Selection::Both), (true, true)),
+    ] {
+        let (version, label, namespace) = (version.into(), "example.com/ovn=db".into(), "kube-ovn".into());
+        let sim = start("3+2", KubeOvnShape { version, installer, selection, label, namespace, ..KubeOvnShape::talos() });
+        for name in ["ovn-central", "kube-ovn-monitor"] {
+            let spec = &deployment(&sim, name)["spec"];
+            assert_eq!(spec["selector"]["matchLabels"]["app"].is_null(), installer == Installer::ChartV2);
+            let pod = &spec["template"]["spec"];
+            assert_eq!((pod["nodeSelector"]["example.com/ovn"] == "db", pod["affinity"]["nodeAffinity"].is_object()), expected);
+        }
+        set_members(&sim, "172.18.0.3,172.18.0.5,172.18.0.4");
+        assert_eq!(most_missing(&sim, 3).await, 1);
+        assert_eq!(central(&sim).violations().await, Vec::<String>::new());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn required_affinity_has_all_operators_and_fields() {
+    let sim = plain();
+    for (node, rack) in [(NODES[0], "9"), (NODES[1], "10")] {
+        sim.store().modify(&NODE, None, node, |n| n["metadata"]["labels"]["rack"] = json!(rack)).expect("a node");
+    }
+    let rack = |op: &str, values: &[&str]| json!({ "matchExpressions": [{ "key": "rack", "operator": op, "values": values }] });
+    let name =
+        |op: &str, values: &[&str]| json!({ "matchFields": [{ "key": "metadata.name", "operator": op, "values": values }] });
+    let mut both = rack("Exists", &[]);
+    both["matchFields"] = name("NotIn", &NODES[..1])["matchFields"].clone();
+    for (terms, expected) in [
+        (vec![rack("In", &["9"])], 0..1),
+        (vec![rack("NotIn", &["9"])], 1..3),
+        (vec![rack("Exists", &[])], 0..2),
+        (vec![rack("DoesNotExist", &[])], 2..3),
+        (vec![rack("Gt", &["9"])], 1..2),
+        (vec![rack("Lt", &["10"])], 0..1),
+        (vec![name("In", &NODES[2..]), rack("In", &["10"])], 1..3),
+        (vec![both], 1..2),
+        (vec![name("In", &NODES), rack("NotIn", &[]), json!({})], 0..0),
+    ] {
+        change_template(&sim, "ovn-central", |spec| {
+            spec["affinity"]["nodeAffinity"][REQUIRED]["nodeSelectorTerms"] = json!(terms);
+        });
+        assert_eq!(Vec::from_iter(central(&sim).eligible_nodes()), NODES[expected], "{terms:?}");
+    }
+}
+
+/// Catches: a pod returns to its member by luck; a cordon keeps it off a node.
+#[tokio::test(start_paused = true)]
+async fn an_eligible_node_that_is_no_member_gets_the_pod() {
+    let label = "node-role.kubernetes.io/control-plane".into();
+    let sim = start("4+1", KubeOvnShape { members: Some(3), label, ..KubeOvnShape::default() });
+    let outsider = "control-plane-3";
+    sim.store().modify(&NODE, None, outsider, |n| n["spec"]["unschedulable"] = json!(true)).expect("a node");
+    settle(&sim, 1).await;
+    central(&sim).kill(NODES[1]);
+    settle(&sim, 60).await;
+    assert!(matches!(central(&sim).health(outsider), Some(Health::Ended(log)) if log.contains("not in env NODE_IPS")));
+    assert_eq!(central(&sim).pod(NODES[1]), None);
+    let term = json!({ "matchFields": [{ "key": "metadata.name", "operator": "NotIn", "values": [outsider] }] });
+    change_template(&sim, "ovn-central", |spec| spec["affinity"]["nodeAffinity"][REQUIRED]["nodeSelectorTerms"] = json!([term]));
+    most_missing(&sim, 3).await;
+    assert_eq!(pods(&sim, "ovn-central"), NODES.map(|node| (node.to_owned(), true)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_monitor_stays_on_a_node_that_left() {
+    let sim = start("3+1", KubeOvnShape { monitor_member: 2, ..KubeOvnShape::default() });
+    assert!(!deployment(&sim, "kube-ovn-monitor").to_string().contains("OVN_DB_IPS"));
+    let reports = async |words: &str| central(&sim).violations().await.iter().any(|line| line.contains(words));
+    set_members(&sim, "172.18.0.3,172.18.0.4");
+    assert!(reports("can still get a pod").await);
+    set_role(&sim, NODES[2], false);
+    settle(&sim, 120).await;
+    assert!(!reports("can still get a pod").await);
+    assert!(reports("kube-ovn-monitor runs on control-plane-2").await);
+    change_template(&sim, "kube-ovn-monitor", |spec| spec["hostPID"] = json!(true));
+    settle(&sim, 120).await;
+    assert!(rolled_out(&deployment(&sim, "kube-ovn-monitor")) && !reports("kube-ovn-monitor").await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_install_script_confines_the_controller_to_the_members() {
+    for (installer, version, completes) in
+        [(Installer::Script, "1.12.3", true), (Installer::Script, "1.12.4", false), (Installer::Chart, "1.13.2", true)]
+    {
+        let sim = start("3+1", KubeOvnShape { installer, version: version.into(), ..KubeOvnShape::default() });
+        set_role(&sim, NODES[2], false);
+        change_template(&sim, "kube-ovn-controller", |spec| spec["hostPID"] = json!(true));
+        settle(&sim, 120).await;
+        assert_eq!(rolled_out(&deployment(&sim, "kube-ovn-controller")), completes, "{installer:?} {version}");
+    }
 }

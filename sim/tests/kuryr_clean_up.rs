@@ -11,8 +11,9 @@ use serde_json::{Value, json};
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::kuryr::KuryrShape;
 use windlass_sim::shape::NetworkPlugin;
+use windlass_sim::store::resources::NAMESPACES;
 use windlass_sim::{ClusterShape, Sim};
-use world_support::{pass, start};
+use world_support::{get, pass, start};
 
 const NETWORK: &str = "/network/v2.0";
 const BALANCERS: &str = "/load-balancer/v2/lbaas/loadbalancers";
@@ -74,18 +75,29 @@ async fn take_networks(cloud: &Cloud, router: &str) {
     }
 }
 
-async fn clean_up(own_router: bool) {
-    let kuryr = KuryrShape { own_router, ..KuryrShape::default() };
+async fn clean_up(kuryr: KuryrShape) {
     let sim = start(ClusterShape { network: NetworkPlugin::Kuryr, kuryr, ..ClusterShape::default() }, vec![]);
     let (cloud, openstack) = (Cloud::of(&sim).await, sim.openstack().expect("a cloud").clone());
     let before = CloudBaseline::of(&openstack);
     let routers = cloud.get(&format!("{NETWORK}/routers?{}", tagged(&cloud))).await.body["routers"].clone();
     let routers = routers.as_array().expect("a list").clone();
-    assert_eq!(routers.len(), if own_router { 2 } else { 1 });
-    let is_kuryrs = |router: &&Value| (router["description"] != "Created By OpenShift Installer") == own_router;
-    let router = routers.iter().find(is_kuryrs).and_then(|router| router["id"].as_str()).expect("a router").to_owned();
+    assert_eq!(routers.len(), 1);
+    assert_eq!(routers[0]["description"] == "", kuryr.own_router);
+    let router = routers[0]["id"].as_str().expect("a router").to_owned();
     let pool = ids(&cloud, "subnetpools", &tagged(&cloud)).await.remove(0);
     let group = ids(&cloud, "security-groups", &format!("{}&name={}", tagged(&cloud), group_name(&cloud))).await.remove(0);
+    let uid = get(&sim, &NAMESPACES, None, "shop-0")["metadata"]["uid"].as_str().expect("a uid").to_owned();
+    let name = if kuryr.old_names { "ns/shop-0-net".to_owned() } else { format!("{uid}/shop-0") };
+    let network = ids(&cloud, "networks", &format!("name={name}")).await.remove(0);
+    assert_eq!(ids(&cloud, "subnets", &format!("network_id={network}&subnetpool_id={pool}")).await.len(), 1);
+    let snat = ids(&cloud, "ports", &format!("network_id={network}&device_owner=network:router_centralized_snat")).await;
+    assert_eq!(snat.len(), usize::from(kuryr.distributed_router));
+    for port in snat {
+        assert_eq!(cloud.delete(&format!("{NETWORK}/ports/{port}")).await.kind(), "ServicePortInUse");
+    }
+    let services = ids(&cloud, "subnets", &format!("{}&cidr=172.30.0.0/15", tagged(&cloud))).await.remove(0);
+    let early = cloud.put(&format!("{NETWORK}/routers/{router}/remove_router_interface"), json!({ "subnet_id": services })).await;
+    assert_eq!(early.kind(), "RouterInterfaceInUseByFloatingIP");
     take_balancers(&sim, &cloud).await;
     take_sub_ports(&cloud).await;
     let held = [("routers", &router, 409), ("security-groups", &group, 409), ("subnetpools", &pool, 400)];
@@ -104,7 +116,10 @@ async fn clean_up(own_router: bool) {
         }
     }
     let last = cloud.delete(&format!("{NETWORK}/routers/{router}")).await;
-    assert_eq!(last.code, if own_router { 204 } else { 409 }, "the installer's router serves the machines");
+    assert_eq!(last.code, 409, "the router serves the machines");
+    assert!(!ids(&cloud, "floatingips", &format!("{}&description=kuryr_lb&status=DOWN", tagged(&cloud))).await.is_empty());
+    let groups = cloud.get(&format!("{NETWORK}/security-groups?{}", tagged(&cloud))).await.body;
+    assert!(groups.to_string().contains("10.128.0.0/14"), "the rules for pods stay");
     let left = CloudBaseline::left_of_kuryr(&openstack);
     assert!(left.is_empty(), "{}", left.join("\n"));
     let others: Vec<String> = before.check_others(&openstack).iter().map(ToString::to_string).collect();
@@ -117,10 +132,15 @@ fn group_name(cloud: &Cloud) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn all_of_kuryrs_can_be_taken_away_and_the_installers_router_stays() {
-    clean_up(false).await;
+    clean_up(KuryrShape::default()).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_router_of_kuryrs_own_can_be_taken_away_too() {
-    clean_up(true).await;
+async fn a_router_that_is_not_the_installers_stays_too() {
+    clean_up(KuryrShape { own_router: true, old_names: true, ..KuryrShape::default() }).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn snat_ports_go_with_their_interface() {
+    clean_up(KuryrShape { distributed_router: true, ..KuryrShape::default() }).await;
 }

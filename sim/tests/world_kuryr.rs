@@ -9,13 +9,15 @@ mod world_support;
 use http::Method;
 use openstack_support::{Cloud, kuryr};
 use serde_json::{Value, json};
-use windlass_sim::Sim;
 use windlass_sim::check::CloudBaseline;
-use windlass_sim::kuryr::POD_FINALIZER;
+use windlass_sim::kuryr::{KuryrShape, POD_FINALIZER};
+use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::store::resources::{
-    CLUSTEROPERATORS, DAEMONSETS, KURYRNETWORKS, KURYRPORTS, NAMESPACES, NETWORKS_CONFIG, NODES, PODS, SERVICES,
+    CLUSTEROPERATORS, DAEMONSETS, KURYRLOADBALANCERS, KURYRNETWORKS, KURYRPORTS, NAMESPACES, NETWORKS_CONFIG, NODES, PODS,
+    SERVICES,
 };
-use world_support::{condition, get, pass, patch, rolled_out, says, send, until};
+use windlass_sim::{ClusterShape, Sim};
+use world_support::{condition, get, pass, patch, rolled_out, says, send, start, until};
 
 const OPERATOR: &str = "/apis/operator.openshift.io/v1/networks/cluster";
 const CONFIG: &str = "/apis/config.openshift.io/v1/networks/cluster";
@@ -101,4 +103,40 @@ async fn from_kuryr_the_only_way_leads_to_ovn_kubernetes() {
     let (status, _, message) = condition(&get(&sim, &CLUSTEROPERATORS, None, "network"), "Degraded");
     assert_eq!(status, "True");
     assert!(message.contains("unsupported migration target network type: OpenShiftSDN"), "{message}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn services_get_new_addresses_and_a_fixed_one_waits_for_kuryrs_balancer() {
+    let kuryr = KuryrShape { fixed_address: true, ..KuryrShape::default() };
+    let sim = start(ClusterShape { network: NetworkPlugin::Kuryr, kuryr, ..ClusterShape::default() }, vec![]);
+    let openstack = sim.openstack().expect("a cloud");
+    let before = CloudBaseline::of(openstack);
+    let text = |value: &Value| value.as_str().expect("text").to_owned();
+    let address = |name| text(&get(&sim, &SERVICES, Some("shop-0"), name)["status"]["loadBalancer"]["ingress"][0]["ip"]);
+    let (web, fixed) = (address("web"), address("fixed"));
+    migrate(&sim).await;
+    assert_ne!(address("web"), web);
+    let cloud = Cloud::of(&sim).await;
+    let floating = async |address: &str| {
+        cloud.get(&format!("/network/v2.0/floatingips?floating_ip_address={address}")).await.body["floatingips"][0].clone()
+    };
+    let old = get(&sim, &KURYRLOADBALANCERS, Some("shop-0"), "fixed")["status"]["loadbalancer"].clone();
+    assert_eq!(floating(&fixed).await["port_id"], old["port_id"]);
+    let balancers = "/load-balancer/v2/lbaas/loadbalancers";
+    cloud.delete(&format!("{balancers}/{}?cascade=true", text(&old["id"]))).await;
+    pass(&sim, 6).await;
+    let new = cloud.get(&format!("{balancers}?name=kube_service_kubernetes_shop-0_fixed")).await.body;
+    assert_eq!(floating(&fixed).await["port_id"], text(&new["loadbalancers"][0]["vip_port_id"]));
+    assert_eq!(address("fixed"), fixed);
+
+    send(&sim, Method::DELETE, "/api/v1/namespaces/shop-0/services/fixed", None).await;
+    pass(&sim, 1).await;
+    assert_eq!(floating(&fixed).await["status"], "DOWN", "a user's address outlives its service");
+    // Kuryr's address may go; the cloud controller's and the user's may not.
+    for (violations, address) in [web, address("web"), fixed].iter().enumerate() {
+        let path = format!("/network/v2.0/floatingips/{}", text(&floating(address).await["id"]));
+        assert_eq!(cloud.delete(&path).await.code, 204);
+        assert_eq!(cloud.get(&path).await.kind(), "FloatingIPNotFound");
+        assert_eq!(before.check_others(openstack).len(), violations);
+    }
 }

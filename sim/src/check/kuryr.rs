@@ -12,25 +12,35 @@ use crate::world::json::text;
 #[derive(Clone, Debug, PartialEq)]
 pub struct CloudBaseline {
     objects: BTreeMap<String, CloudObject>,
+    /// How many objects had been lost before.
+    lost: usize,
 }
 
 impl CloudBaseline {
     /// Remembers the cloud as it is now.
     pub fn of(cloud: &OpenStack) -> Self {
-        Self { objects: cloud.objects().into_iter().map(|object| (object.id.clone(), object)).collect() }
+        let lost = cloud.lock().lost.len();
+        Self { lost, objects: cloud.objects().into_iter().map(|object| (object.id.clone(), object)).collect() }
     }
 
     /// That everything that is not this cluster's Kuryr's is as it was. A trunk of the cluster's own may lose Kuryr's sub-ports, and
-    /// only those.
+    /// only those. A floating IP may leave a port of Kuryr's. What the cloud controller has made since must not have been deleted.
     pub fn check_others(&self, cloud: &OpenStack) -> Vec<Violation> {
         let now = Self::of(cloud);
         let others = self.objects.values().filter(|object| object.owner != Some(Owner::Kuryr));
-        others.filter_map(|then| self.differs(then, now.objects.get(&then.id))).map(Violation).collect()
+        let mut broken: Vec<String> = others.filter_map(|then| self.differs(then, now.objects.get(&then.id))).collect();
+        let state = cloud.lock();
+        let later = state.lost.iter().skip(self.lost).filter(|lost| self.is_new_or_kuryrs(&lost.id));
+        broken.extend(later.filter_map(|lost| self.differs(lost, None)));
+        broken.into_iter().map(Violation).collect()
     }
 
     /// The objects of this cluster's Kuryr that are still there: what they are and their names.
+    ///
+    /// Floating IPs and rules in the machines' security groups may stay, and are not listed.
     pub fn left_of_kuryr(cloud: &OpenStack) -> Vec<String> {
-        let kuryrs = cloud.objects().into_iter().filter(|object| object.owner == Some(Owner::Kuryr));
+        let kuryrs =
+            cloud.objects().into_iter().filter(|object| object.owner == Some(Owner::Kuryr) && object.kind != Kind::FloatingIp);
         let mut left: Vec<String> = kuryrs.map(|object| described(&object)).collect();
         let trunks = cloud.objects().into_iter().filter(|o| o.kind == Kind::Trunk && o.owner == Some(Owner::Cluster));
         let with_subs = trunks.filter(|trunk| trunk.object["sub_ports"].as_array().is_some_and(|subs| !subs.is_empty()));
@@ -46,6 +56,7 @@ impl CloudBaseline {
         let is_own_server = then.kind == Kind::Server && then.owner == Some(Owner::Cluster);
         if is_own_server
             || now.object == then.object
+            || self.left_kuryrs_port_only(then, now)
             || (then.owner == Some(Owner::Cluster) && self.lost_sub_ports_only(then, now))
         {
             return None;
@@ -53,23 +64,25 @@ impl CloudBaseline {
         Some(format!("{} of {:?} changed: {} became {}", described(then), then.owner, then.object, now.object))
     }
 
+    fn is_new_or_kuryrs(&self, id: &str) -> bool {
+        self.objects.get(id).is_none_or(|object| object.owner == Some(Owner::Kuryr))
+    }
+
+    fn left_kuryrs_port_only(&self, then: &CloudObject, now: &CloudObject) -> bool {
+        let rest = |floating| without(floating, &["port_id", "router_id", "fixed_ip_address", "status"]);
+        then.kind == Kind::FloatingIp
+            && self.is_new_or_kuryrs(text(&then.object, "/port_id"))
+            && rest(&then.object) == rest(&now.object)
+    }
+
     fn lost_sub_ports_only(&self, then: &CloudObject, now: &CloudObject) -> bool {
         if then.kind != Kind::Trunk {
             return false;
         }
-        let rest = |trunk: &Value| {
-            let mut rest = trunk.clone();
-            for key in ["sub_ports", "updated_at", "revision_number", "status"] {
-                rest[key] = Value::Null;
-            }
-            rest
-        };
+        let rest = |trunk| without(trunk, &["sub_ports", "updated_at", "revision_number", "status"]);
         let subs = |trunk: &Value| trunk["sub_ports"].as_array().cloned().unwrap_or_default();
         let (before, after) = (subs(&then.object), subs(&now.object));
-        let is_kuryrs = |sub: &Value| {
-            let port = self.objects.get(text(sub, "/port_id"));
-            port.is_none_or(|port| port.owner == Some(Owner::Kuryr))
-        };
+        let is_kuryrs = |sub: &Value| self.is_new_or_kuryrs(text(sub, "/port_id"));
         let lost_only_kuryrs = before.iter().filter(|sub| !after.contains(sub)).all(is_kuryrs);
         rest(&then.object) == rest(&now.object)
             && lost_only_kuryrs
@@ -77,6 +90,15 @@ impl CloudBaseline {
     }
 }
 
+fn without(object: &Value, keys: &[&str]) -> Value {
+    let mut rest = object.clone();
+    for key in keys {
+        rest[*key] = Value::Null;
+    }
+    rest
+}
+
 fn described(object: &CloudObject) -> String {
-    format!("{} {:?} ({})", object.kind.one(), text(&object.object, "/name"), object.id)
+    let name = if object.kind == Kind::FloatingIp { "/floating_ip_address" } else { "/name" };
+    format!("{} {:?} ({})", object.kind.one(), text(&object.object, name), object.id)
 }

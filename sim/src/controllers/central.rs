@@ -12,8 +12,8 @@ use super::mirror::{News, Pod, PodKey};
 use super::{Controller, Cx, earlier};
 use crate::clock::rfc3339;
 use crate::kube_ovn::disks::Disks;
-use crate::kube_ovn::objects::{CENTRAL, NAMESPACE};
-use crate::kube_ovn::{Backend, Database, Health, Member};
+use crate::kube_ovn::objects::{CENTRAL, DATABASES};
+use crate::kube_ovn::{Backend, Database, Health, KubeOvn, Member};
 use crate::store::resources::PODS;
 use crate::world::json::{label, text};
 use crate::world::nodes::address_of;
@@ -35,6 +35,7 @@ pub(super) struct Central {
     backend: Arc<dyn Backend>,
     disks: Arc<Disks>,
     version: String,
+    namespace: String,
     containers: BTreeMap<PodKey, Container>,
 }
 
@@ -60,8 +61,14 @@ impl Container {
 }
 
 impl Central {
-    pub(super) fn new(backend: Arc<dyn Backend>, disks: Arc<Disks>, version: String) -> Self {
-        Self { backend, disks, version, containers: BTreeMap::new() }
+    pub(super) fn new(kube_ovn: &KubeOvn) -> Self {
+        Self {
+            backend: Arc::clone(&kube_ovn.backend),
+            disks: Arc::clone(&kube_ovn.disks),
+            version: kube_ovn.shape.version.clone(),
+            namespace: kube_ovn.namespace().to_owned(),
+            containers: BTreeMap::new(),
+        }
     }
 
     /// What a pod's container is started with; none if its environment tells nothing.
@@ -72,7 +79,7 @@ impl Central {
             node: pod.node.clone(),
             address: address_of(node).parse().ok()?,
             node_ips: node_ips(&pod.object),
-            directory: self.disks.on_host(&pod.node, "/etc/origin/ovn")?,
+            directory: self.disks.in_pod(&pod.object, CENTRAL, DATABASES)?,
             version: self.version.clone(),
         })
     }
@@ -81,7 +88,7 @@ impl Central {
     fn follow_pods(&mut self, cx: &Cx<'_>) {
         let wanted: BTreeSet<PodKey> = cx
             .mirror
-            .pods_in(NAMESPACE)
+            .pods_in(&self.namespace)
             .filter(|(_, pod)| is_central(&pod.object) && !pod.terminating && pod.object["status"]["phase"] == "Running")
             .map(|(key, _)| key.clone())
             .collect();
@@ -166,7 +173,7 @@ impl Controller for Central {
     }
 
     fn concerns(&self, news: &News) -> bool {
-        news.pods.iter().any(|(ns, name)| ns == NAMESPACE && name.starts_with(CENTRAL)) || !news.nodes.is_empty()
+        news.pods.iter().any(|(ns, name)| *ns == self.namespace && name.starts_with(CENTRAL)) || !news.nodes.is_empty()
     }
 
     fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
@@ -179,7 +186,12 @@ impl Controller for Central {
 
 /// Whether a pod is one of ovn-central.
 pub(super) fn is_central(pod: &Value) -> bool {
-    label(pod, "app") == Some(CENTRAL) && text(pod, "/metadata/namespace") == NAMESPACE
+    label(pod, "app") == Some(CENTRAL)
+}
+
+/// Whether the start script of a pod of ovn-central would not find a node's address in `NODE_IPS`.
+pub(super) fn crashes_on(pod: &Value, node: &Value) -> bool {
+    !address_of(node).parse().is_ok_and(|address| node_ips(pod).contains(&address))
 }
 
 /// `NODE_IPS` of a pod's container.
@@ -202,6 +214,7 @@ fn show(cx: &Cx<'_>, (ns, name): &PodKey, shown: &Shown) {
     let uid = cx.mirror.pod(&(ns.clone(), name.clone())).map(|pod| text(&pod.object, "/metadata/uid").to_owned());
     cx.modify(&PODS, Some(ns), name, |pod| {
         mark_ready(pod, shown.ready, cx.now);
+        let shows_log = pod["spec"]["containers"][0]["terminationMessagePolicy"] == "FallbackToLogsOnError";
         let Some(status) = pod["status"]["containerStatuses"].get_mut(0) else { return };
         let fresh = status["restartCount"] != shown.restarts;
         status["restartCount"] = json!(shown.restarts);
@@ -219,8 +232,11 @@ fn show(cx: &Cx<'_>, (ns, name): &PodKey, shown: &Shown) {
                 );
                 status["started"] = json!(false);
                 status["state"] = json!({ "waiting": { "reason": "CrashLoopBackOff", "message": held } });
-                status["lastState"] = json!({ "terminated": { "exitCode": 1, "reason": "Error", "message": said,
-                    "finishedAt": rfc3339(cx.now) } });
+                status["lastState"] =
+                    json!({ "terminated": { "exitCode": 1, "reason": "Error", "finishedAt": rfc3339(cx.now) } });
+                if shows_log {
+                    status["lastState"]["terminated"]["message"] = json!(said);
+                }
             }
         }
     });

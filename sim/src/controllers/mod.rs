@@ -4,6 +4,7 @@ pub(crate) mod backup;
 pub(crate) mod budgets;
 mod central;
 mod certificates;
+mod cloud_controller;
 mod cno;
 pub(crate) mod cvo;
 mod daemons;
@@ -197,15 +198,14 @@ fn openshift(rng: &Rng) -> Vec<Box<dyn Controller>> {
 }
 
 /// The controllers of plain Kubernetes with Kube-OVN.
-fn plain(rng: &Rng, kube_ovn: &KubeOvn, shape: &ClusterShape) -> Vec<Box<dyn Controller>> {
-    let version = shape.kube_ovn.as_ref().map(|kube_ovn| kube_ovn.version.clone()).unwrap_or_default();
+fn plain(rng: &Rng, kube_ovn: &KubeOvn) -> Vec<Box<dyn Controller>> {
     vec![
         Box::new(disruptions::Disruptions),
         Box::new(hosts::Kubelets::new(rng.fork("kubelets"))),
         Box::new(replicas::Replicas::new(rng.fork("replicas"))),
         Box::new(daemons::Daemons::new(rng.fork("daemons"))),
         Box::new(budgets::Budgets::default()),
-        Box::new(central::Central::new(Arc::clone(&kube_ovn.backend), Arc::clone(&kube_ovn.disks), version)),
+        Box::new(central::Central::new(kube_ovn)),
     ]
 }
 
@@ -248,10 +248,11 @@ impl Controllers {
         let rng = Rng::new(shape.seed).fork("controllers");
         let mut all = match kube_ovn {
             None => openshift(&rng),
-            Some(kube_ovn) => plain(&rng, kube_ovn, &shape),
+            Some(kube_ovn) => plain(&rng, kube_ovn),
         };
         if let Some(openstack) = openstack {
             all.push(Box::new(kuryr::Kuryr::new(openstack.clone())));
+            all.push(Box::new(cloud_controller::CloudController::new(openstack.clone())));
         }
         // Everybody looks once at the start.
         let slots = all.into_iter().map(|controller| Slot { controller, due: Some(started) }).collect();

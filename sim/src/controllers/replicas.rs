@@ -143,7 +143,7 @@ impl Replicas {
                 self.starting.remove(&key);
                 continue;
             };
-            if !cx.shared.is_up(&pod.node) || !cx.finds_network(&pod.node, &pod.object) {
+            if !cx.shared.is_up(&pod.node) || !cx.finds_network(&pod.node, &pod.object) || !mount_volumes(cx, &key, pod) {
                 self.starting.insert(key, cx.in_seconds(30));
                 continue;
             }
@@ -158,6 +158,19 @@ impl Replicas {
             });
         }
     }
+}
+
+/// Mounts a pod's host paths, where nodes have disks. If that fails, its containers keep waiting.
+fn mount_volumes(cx: &Cx<'_>, key: &PodKey, pod: &Pod) -> bool {
+    if cx.shared.kube_ovn.as_ref().is_none_or(|kube_ovn| kube_ovn.disks.mount(&pod.object)) {
+        return true;
+    }
+    let waiting = pod.object["spec"]["containers"].as_array().into_iter().flatten().map(|container| {
+        json!({ "name": container["name"], "image": container["image"], "imageID": "", "ready": false, "started": false,
+            "restartCount": 0, "state": { "waiting": { "reason": "ContainerCreating" } } })
+    });
+    cx.modify(&PODS, Some(&key.0), &key.1, |p| p["status"]["containerStatuses"] = waiting.collect());
+    false
 }
 
 /// Creates the missing pods of a stateful set, each under its own name, and reports.

@@ -3,9 +3,11 @@
 use serde_json::Value;
 
 use super::Cx;
+use super::central::{crashes_on, is_central};
 use super::mirror::Pod;
 use crate::store::resources::{PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES};
 use crate::world::json::{cordoned, node_ready, selects, text};
+use crate::world::placement::selects_node;
 
 /// Processor and memory: what a pod asks for, or what a node has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -120,14 +122,19 @@ impl Scheduler {
     }
 
     /// The node for a pod: one that takes it, with the fewest pods of the same owner, then of all; or why there is none.
+    ///
+    /// A real scheduler knows nothing of `NODE_IPS`. This one takes the worst case, so that no test passes by luck: a pod of
+    /// ovn-central goes to a node that is not a member whenever one takes it.
     pub(super) fn choose(&mut self, cx: &Cx<'_>, ns: &str, pod: &Pod) -> Result<String, String> {
         let home = volume_home(cx, ns, &pod.object);
         let siblings = self.siblings(cx, ns, pod);
         let mut refused = Refused::default();
-        let mut best: Option<((usize, u64), &String)> = None;
+        let mut best: Option<((bool, usize, u64), &String)> = None;
+        let central = is_central(&pod.object);
         for (name, node) in &cx.mirror.nodes {
             let load = self.load(cx, name);
-            let rank = (siblings.iter().filter(|n| *n == name).count(), load.pods);
+            let runs = !(central && crashes_on(&pod.object, node));
+            let rank = (runs, siblings.iter().filter(|n| *n == name).count(), load.pods);
             // Why a node refuses is told only where all do.
             if best.is_some_and(|(least, _)| rank >= least) {
                 continue;
@@ -186,7 +193,7 @@ fn takes(
         &mut refused.volume
     } else if crowded {
         &mut refused.apart
-    } else if cordoned(node) {
+    } else if cordoned(node) && !(is_central(&pod.object) && tolerates_cordon(&pod.object)) {
         &mut refused.cordoned
     } else if !node_ready(node) {
         &mut refused.not_ready
@@ -207,10 +214,18 @@ fn takes(
     false
 }
 
+fn tolerates_cordon(pod: &Value) -> bool {
+    pod["spec"]["tolerations"].as_array().into_iter().flatten().any(|toleration| {
+        matches!(
+            (text(toleration, "/key"), text(toleration, "/effect")),
+            ("" | "node.kubernetes.io/unschedulable", "" | "NoSchedule")
+        )
+    })
+}
+
 /// Whether a node's labels and taints let a pod in.
 pub(super) fn admits(node: &Value, pod: &Value) -> bool {
-    let labels = &node["metadata"]["labels"];
-    let selected = pod["spec"]["nodeSelector"].as_object().is_none_or(|s| s.iter().all(|(k, v)| labels.get(k) == Some(v)));
+    let selected = selects_node(&pod["spec"], node);
     // A cordon and a silent kubelet are looked at on their own.
     let of_node = |taint: &&Value| !text(taint, "/key").starts_with("node.kubernetes.io/");
     let tolerated = |taint: &Value| {

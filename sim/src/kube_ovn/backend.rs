@@ -64,7 +64,7 @@ pub struct Member {
     pub address: Ipv4Addr,
     /// `NODE_IPS` of its environment, in order.
     pub node_ips: Vec<Ipv4Addr>,
-    /// The node's `/etc/origin/ovn` on the disk of this machine; made by the start script if it is not there.
+    /// The node's database directory on the disk of this machine; made by the start script if it is not there.
     pub directory: PathBuf,
     /// Kube-OVN's version: `1.13.2`.
     pub version: String,

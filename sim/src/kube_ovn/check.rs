@@ -4,17 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::objects::{CENTRAL, NAMESPACE};
+use super::objects::{CENTRAL, MONITOR};
 use super::{Database, KubeOvn};
-use crate::store::resources::{DAEMONSETS, DEPLOYMENTS, PODS};
+use crate::store::resources::{DAEMONSETS, DEPLOYMENTS, NODES, PODS};
 use crate::world::json::{label, name, text};
+use crate::world::nodes::address_of;
+use crate::world::placement::selects_node;
 
 impl KubeOvn {
     /// What is broken, one line each: a database whose members are not those of `NODE_IPS` and of one mind, a server that was taken
-    /// out twice, a client that was told other addresses.
+    /// out twice, a client that was told other addresses, a former member that can still get a pod, a monitor without databases.
     pub async fn violations(&self) -> Vec<String> {
         let mut broken = Vec::new();
-        let Some(central) = self.store.get(&DEPLOYMENTS, Some(NAMESPACE), CENTRAL) else {
+        let Some(central) = self.store.get(&DEPLOYMENTS, Some(self.namespace()), CENTRAL) else {
             return vec!["the deployment ovn-central is gone".to_owned()];
         };
         let wanted: BTreeSet<String> =
@@ -33,7 +35,24 @@ impl KubeOvn {
                 broken.push(format!("{} does not have the addresses of ovn-central", name(client)));
             }
         }
+        broken.extend(self.placement_violations(&wanted));
         broken
+    }
+
+    fn placement_violations(&self, wanted: &BTreeSet<String>) -> Vec<String> {
+        let is_outside =
+            |node: &String| self.store.get(&NODES, None, node).is_some_and(|node| !wanted.contains(address_of(&node)));
+        let former = self.eligible_nodes().into_iter().filter(|node| self.founders.contains(node)).filter(is_outside);
+        let former = former.map(|node| format!("{node} is not in NODE_IPS, but can still get a pod of ovn-central"));
+        let monitors = self.nodes_of(MONITOR).into_iter().filter(is_outside);
+        former.chain(monitors.map(|node| format!("{MONITOR} runs on {node}, which is not a member"))).collect()
+    }
+
+    /// The nodes that the Deployment of ovn-central selects now.
+    pub fn eligible_nodes(&self) -> BTreeSet<String> {
+        let Some(central) = self.store.get(&DEPLOYMENTS, Some(self.namespace()), CENTRAL) else { return BTreeSet::new() };
+        let spec = &central["spec"]["template"]["spec"];
+        self.store.list(&NODES).iter().filter(|node| selects_node(spec, node)).map(|node| name(node).to_owned()).collect()
     }
 
     async fn database_violations(&self, database: Database, wanted: &BTreeSet<String>) -> Vec<String> {
@@ -64,9 +83,12 @@ impl KubeOvn {
 
     /// The nodes that have a pod of ovn-central.
     pub fn central_nodes(&self) -> BTreeSet<String> {
+        self.nodes_of(CENTRAL)
+    }
+
+    fn nodes_of(&self, app: &str) -> BTreeSet<String> {
         let pods = self.store.list(&PODS);
-        let here =
-            pods.iter().filter(|pod| label(pod, "app") == Some(CENTRAL) && !pod["metadata"]["deletionTimestamp"].is_string());
+        let here = pods.iter().filter(|pod| label(pod, "app") == Some(app) && !pod["metadata"]["deletionTimestamp"].is_string());
         here.map(|pod| text(pod, "/spec/nodeName").to_owned()).filter(|node| !node.is_empty()).collect()
     }
 }

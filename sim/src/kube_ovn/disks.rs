@@ -1,4 +1,4 @@
-//! The nodes' disks: a folder on this machine for each node's `/etc/origin`.
+//! The nodes' disks: a folder on this machine for each node's root directory.
 
 use std::fs;
 use std::io;
@@ -7,29 +7,53 @@ use std::path::{Component, Path, PathBuf};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use super::KubeOvnShape;
 use crate::world::json::text;
-
-/// What stands for `/etc/origin` of a node.
-const ORIGIN: &str = "/etc/origin";
 
 /// The disks of all nodes; gone with the simulated cluster.
 #[derive(Debug)]
 pub(crate) struct Disks {
     root: TempDir,
+    /// The directory above that of the databases, relative to the root. Every node has it: ovs-ovn keeps its files there.
+    parent: PathBuf,
+    read_only_etc: bool,
+}
+
+/// An absolute path without its root; `None` if it could lead off the disk.
+fn relative(path: &str) -> Option<&Path> {
+    Path::new(path).strip_prefix("/").ok().filter(|rest| rest.components().all(|part| matches!(part, Component::Normal(_))))
 }
 
 impl Disks {
-    pub(crate) fn new() -> io::Result<Self> {
+    pub(crate) fn new(shape: &KubeOvnShape) -> io::Result<Self> {
+        let KubeOvnShape { directory, read_only_etc, .. } = shape;
+        let writable = relative(directory).filter(|path| !(*read_only_etc && path.starts_with("etc")));
+        let Some(parent) = writable.and_then(Path::parent) else {
+            return Err(io::Error::other(format!("kube_ovn.directory {directory:?} is not a writable absolute path")));
+        };
         // Sockets of real servers lie below, and their paths must be short.
-        Ok(Self { root: tempfile::Builder::new().prefix("ws-").tempdir()? })
+        let root = tempfile::Builder::new().prefix("ws-").tempdir()?;
+        Ok(Self { root, parent: parent.to_owned(), read_only_etc: *read_only_etc })
     }
 
-    /// Where a path on a node lies on this machine; `None` outside of `/etc/origin`.
+    /// Where a path on a node lies on this machine; `None` if it is not on a writable part of the disk.
     pub(crate) fn on_host(&self, node: &str, path: &str) -> Option<PathBuf> {
-        let rest = Path::new(path).strip_prefix(ORIGIN).ok()?;
-        let plain = rest.components().all(|part| matches!(part, Component::Normal(_)));
-        let home = self.root.path().join(node);
-        if plain && fs::create_dir_all(&home).is_ok() { Some(home.join(rest)) } else { None }
+        let rest = relative(path).filter(|rest| !(self.read_only_etc && rest.starts_with("etc")))?;
+        let home = self.root.path().join(relative(&format!("/{node}"))?);
+        fs::create_dir_all(home.join(&self.parent)).ok()?;
+        Some(home.join(rest))
+    }
+
+    /// Prepares a pod's host paths as its kubelet does; returns whether all of them can be mounted.
+    pub(crate) fn mount(&self, pod: &Value) -> bool {
+        let mut paths = pod["spec"]["volumes"].as_array().into_iter().flatten().filter_map(|volume| volume.get("hostPath"));
+        paths.all(|source| {
+            self.on_host(text(pod, "/spec/nodeName"), text(source, "/path")).is_some_and(|path| match text(source, "/type") {
+                "Directory" => path.is_dir(),
+                "DirectoryOrCreate" => fs::create_dir_all(path).is_ok(),
+                _ => true,
+            })
+        })
     }
 
     /// Where a path in a pod's container lies on this machine, through the container's mounts; `None` if through none.

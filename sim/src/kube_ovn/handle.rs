@@ -8,9 +8,9 @@ use serde_json::Value;
 
 use super::disks::Disks;
 use super::model::Modelled;
-use super::objects::{CENTRAL, NAMESPACE};
+use super::objects::CENTRAL;
 use super::rooms::{Kick, Rooms};
-use super::{Backend, Database, Health};
+use super::{Backend, Database, Health, KubeOvnShape};
 use crate::containers::{Containers as _, Output};
 use crate::store::resources::PODS;
 use crate::store::{Removal, Store};
@@ -20,6 +20,9 @@ use crate::world::json::{label, name, text};
 #[derive(Clone)]
 pub struct KubeOvn {
     pub(crate) store: Store,
+    pub(crate) shape: Arc<KubeOvnShape>,
+    /// The nodes that were members at the start.
+    pub(super) founders: Arc<[String]>,
     pub(crate) backend: Arc<dyn Backend>,
     /// The same backend, if it is a model.
     pub(crate) model: Option<Modelled>,
@@ -34,6 +37,11 @@ impl std::fmt::Debug for KubeOvn {
 }
 
 impl KubeOvn {
+    /// The namespace of Kube-OVN's workloads.
+    pub fn namespace(&self) -> &str {
+        &self.shape.namespace
+    }
+
     /// The pod of ovn-central on a node: one that is not being deleted, if there is one.
     pub fn pod(&self, node: &str) -> Option<String> {
         let pods = self.store.list(&PODS);
@@ -50,7 +58,7 @@ impl KubeOvn {
 
     /// Runs a command in the container of ovn-central on a node.
     pub async fn exec(&self, node: &str, words: &[&str]) -> Option<Output> {
-        let pod = self.store.get(&PODS, Some(NAMESPACE), &self.pod(node)?)?;
+        let pod = self.store.get(&PODS, Some(self.namespace()), &self.pod(node)?)?;
         self.run(pod, CENTRAL.to_owned(), words.iter().map(|word| (*word).to_owned()).collect()).await
     }
 
@@ -66,9 +74,9 @@ impl KubeOvn {
         String::from_utf8(output.stdout).ok()
     }
 
-    /// Where a node's `/etc/origin/ovn` lies on this machine, whether it is there or not.
+    /// Where a node's database directory lies on this machine, whether it is there or not.
     pub fn directory(&self, node: &str) -> Option<PathBuf> {
-        self.disks.on_host(node, "/etc/origin/ovn")
+        self.disks.on_host(node, &self.shape.directory)
     }
 
     /// Stops what runs in the pod on a node in its tracks, or lets it go on.
@@ -89,7 +97,7 @@ impl KubeOvn {
     pub fn kill(&self, node: &str) {
         let removal = Removal { grace_seconds: Some(0), ..Removal::default() };
         if let Some(pod) = self.pod(node)
-            && let Err(error) = self.store.delete_with(&PODS, Some(NAMESPACE), &pod, &removal)
+            && let Err(error) = self.store.delete_with(&PODS, Some(self.namespace()), &pod, &removal)
         {
             tracing::debug!(%error, pod, "a pod was already gone");
         }

@@ -22,14 +22,14 @@ use crate::world::json::{label, name};
 use crate::world::shape::ClusterShape;
 use crate::world::workloads::mark_ready;
 use disks::Disks;
-use objects::{CENTRAL, NAMESPACE};
+use objects::CENTRAL;
 
 pub use backend::{Backend, Database, Health, Member};
 pub use handle::KubeOvn;
 pub use model::Modelled;
 pub use rooms::Kick;
 pub(crate) use rooms::Rooms;
-pub use shape::{KubeOvnShape, VERSION};
+pub use shape::{Installer, KubeOvnShape, Selection, VERSION};
 
 /// Where the node was that is gone.
 const GHOST: Ipv4Addr = Ipv4Addr::new(172, 18, 255, 250);
@@ -41,14 +41,14 @@ pub(crate) fn install(
     kube_ovn: &KubeOvnShape,
     backend: Option<Arc<dyn Backend>>,
 ) -> Result<(Arc<Rooms>, KubeOvn), ApiError> {
-    let disks = Disks::new()
+    let disks = Disks::new(kube_ovn)
         .map_err(|error| ApiError::new(500, "InternalError", format!("can't create disks for the nodes: {error}")))?;
     let disks = Arc::new(disks);
     let (backend, model) = if let Some(backend) = backend {
         let is_central = |pod: &&Arc<serde_json::Value>| label(pod, "app") == Some(CENTRAL);
         for pod in store.list(&PODS).iter().filter(is_central) {
             let now = store.clock().now();
-            store.modify(&PODS, Some(NAMESPACE), name(pod), |pod| mark_ready(pod, false, now))?;
+            store.modify(&PODS, Some(&kube_ovn.namespace), name(pod), |pod| mark_ready(pod, false, now))?;
         }
         (backend, None)
     } else {
@@ -57,7 +57,7 @@ pub(crate) fn install(
         if kube_ovn.stale_files {
             let members = kube_ovn.member_nodes(shape);
             for (node, address) in kube_ovn.nodes(shape).into_iter().filter(|node| !members.contains(node)) {
-                if let Some(directory) = disks.on_host(&node, "/etc/origin/ovn") {
+                if let Some(directory) = disks.on_host(&node, &kube_ovn.directory) {
                     model.leave_files(&directory, address);
                 }
             }
@@ -65,7 +65,9 @@ pub(crate) fn install(
         (Arc::new(model.clone()) as Arc<dyn Backend>, Some(model))
     };
     let rooms = Arc::new(Rooms::new(Arc::clone(&backend), Arc::clone(&disks), store.clock().clone()));
-    let handle = KubeOvn { store: store.clone(), backend, model, disks, rooms: Arc::clone(&rooms) };
+    let founders = kube_ovn.member_nodes(shape).into_iter().map(|(node, _)| node).collect();
+    let shape = Arc::new(kube_ovn.clone());
+    let handle = KubeOvn { store: store.clone(), shape, founders, backend, model, disks, rooms: Arc::clone(&rooms) };
     Ok((rooms, handle))
 }
 
@@ -81,7 +83,7 @@ fn members(store: &Store, shape: &ClusterShape, kube_ovn: &KubeOvnShape, disks: 
             node: node.clone(),
             address: *address,
             node_ips: node_ips.clone(),
-            directory: disks.on_host(node, "/etc/origin/ovn")?,
+            directory: disks.on_host(node, &kube_ovn.directory)?,
             version: kube_ovn.version.clone(),
         })
     });

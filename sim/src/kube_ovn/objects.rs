@@ -1,21 +1,24 @@
 //! The objects of a Kube-OVN cluster that has been running for a while.
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
+use std::path::Path;
 
 use chrono::TimeDelta;
 use serde_json::{Value, json};
 
-use super::shape::KubeOvnShape;
+use super::shape::{Installer, KubeOvnShape, Selection};
 use crate::store::resources::{DAEMONSETS, DEPLOYMENTS, NAMESPACES, NODES, PODS, REPLICASETS};
 use crate::world::json::name;
 use crate::world::nodes::{allocatable, capacity, kubelet_conditions};
 use crate::world::workloads::{POD_AGE, REVISION_HASH, pod_of, revision_of, start_on, template_hash};
 use crate::world::{CLUSTER_AGE, Draft, Plan};
 
-/// Where Kube-OVN lives.
-pub(crate) const NAMESPACE: &str = "kube-system";
-/// The label of the nodes that ovn-central may run on.
-pub(crate) const ROLE: &str = "kube-ovn/role";
+/// Where containers mount the directory of the databases.
+pub(crate) const DATABASES: &str = "/etc/ovn";
+/// The Deployment that reads the databases of its own node, its label `app` and its container.
+pub(super) const MONITOR: &str = "kube-ovn-monitor";
+const CONTROLLER: &str = "kube-ovn-controller";
 /// The Deployment, its label `app` and its container.
 pub(crate) const CENTRAL: &str = "ovn-central";
 /// The labels that a leader gives its own pod, and that `kubectl ko` and the Services go by.
@@ -26,33 +29,52 @@ pub(crate) const KUBELET: &str = "v1.31.4";
 /// A Deployment or DaemonSet to be.
 struct Part {
     name: &'static str,
-    app: &'static str,
+    namespace: String,
+    selector: Value,
     template: Value,
+}
+
+impl Part {
+    fn new(kube_ovn: &KubeOvnShape, name: &'static str, mut template: Value) -> Self {
+        let labels = &mut template["metadata"]["labels"];
+        let mut selected = json!({ "app": labels["app"] });
+        if kube_ovn.installer == Installer::ChartV2 {
+            selected = json!({});
+            let app = if name == "ovs-ovn" { "kube-ovn-ovs" } else { name };
+            for (key, value) in [("app.kubernetes.io/name", app), ("app.kubernetes.io/part-of", "kube-ovn")] {
+                labels[key] = json!(value);
+                selected[key] = json!(value);
+            }
+        }
+        Self { name, namespace: kube_ovn.namespace.clone(), selector: json!({ "matchLabels": selected }), template }
+    }
 }
 
 /// Everything, in the order in which owners come before what they own.
 pub(crate) fn drafts(plan: &mut Plan<'_>, kube_ovn: &KubeOvnShape) -> Vec<Draft> {
     let nodes = kube_ovn.nodes(plan.shape);
     let members = kube_ovn.member_nodes(plan.shape);
-    let mut all: Vec<Draft> = ["default", "kube-node-lease", "kube-public", NAMESPACE].map(namespace).into();
+    let namespaces = BTreeSet::from(["default", "kube-node-lease", "kube-public", "kube-system", &kube_ovn.namespace]);
+    let mut all: Vec<Draft> = namespaces.into_iter().map(namespace).collect();
     for (index, (node, address)) in nodes.iter().enumerate() {
         let joined = i64::try_from(index).unwrap_or(0) * 7;
-        let object = node_object(plan, node, *address, members.iter().any(|(member, _)| member == node));
+        let mut object = node_object(plan, node, *address);
+        let ((key, value), labels) = (kube_ovn.label_parts(), &mut object["metadata"]["labels"]);
+        if index < members.len() || labels.get(key).is_some() {
+            labels[key] = json!(value);
+        }
         all.push(Draft::new(NODES, object).aged(CLUSTER_AGE - TimeDelta::minutes(joined)));
     }
     let listed: Vec<String> = members.iter().map(|(_, address)| address.to_string()).collect();
     let listed = listed.join(",");
-    let control_plane = nodes.iter().take(plan.shape.control_plane).cloned().collect::<Vec<_>>();
     all.extend(deployment(plan, &central(kube_ovn, &listed), (json!(0), json!(1)), &members));
     if let Some(last) = all.pop() {
         let labels: &[&str] = if kube_ovn.stale_leader_labels { &LEADERS } else { &[] };
         all.push(labels.iter().fold(last, |pod, label| pod.labelled(label, "true")));
     }
-    let controller = client(kube_ovn, ("kube-ovn-controller", "kube-ovn-controller", "kube-ovn-controller"), &listed);
-    all.extend(deployment(plan, &controller, (json!(0), json!("100%")), &control_plane));
-    if kube_ovn.monitor {
-        let monitor = client(kube_ovn, ("kube-ovn-monitor", "kube-ovn-monitor", "kube-ovn-monitor"), &listed);
-        all.extend(deployment(plan, &monitor, (json!(1), json!(1)), control_plane.get(..1).unwrap_or_default()));
+    all.extend(deployment(plan, &controller(kube_ovn, &listed), (json!("0%"), json!("100%")), &members));
+    if let Some(home) = members.get(kube_ovn.monitor_member).or(members.last()).filter(|_| kube_ovn.monitor) {
+        all.extend(deployment(plan, &monitor(kube_ovn), (json!(1), json!(1)), std::slice::from_ref(home)));
     }
     all.extend(daemons(plan, &vswitch(kube_ovn, &listed), &strategy(kube_ovn), &nodes));
     let cni = json!({ "type": "RollingUpdate", "rollingUpdate": { "maxSurge": 0, "maxUnavailable": 1 } });
@@ -73,13 +95,10 @@ fn namespace(name: &str) -> Draft {
     Draft::new(NAMESPACES, object)
 }
 
-fn node_object(plan: &mut Plan<'_>, node: &str, address: Ipv4Addr, member: bool) -> Value {
+fn node_object(plan: &mut Plan<'_>, node: &str, address: Ipv4Addr) -> Value {
     let mut labels = json!({ "kubernetes.io/arch": "amd64", "kubernetes.io/os": "linux", "kubernetes.io/hostname": node });
     if node.starts_with("control-plane-") {
         labels["node-role.kubernetes.io/control-plane"] = json!("");
-    }
-    if member {
-        labels[ROLE] = json!("master");
     }
     let mut object = json!({
         "metadata": { "name": node, "labels": labels },
@@ -127,6 +146,31 @@ fn apart(template: &mut Value, app: &str) {
         { "labelSelector": { "matchLabels": { "app": app } }, "topologyKey": "kubernetes.io/hostname" }] } });
 }
 
+/// Confines a template to the nodes with the members' label.
+fn confine(template: &mut Value, kube_ovn: &KubeOvnShape) {
+    let ((key, value), selection) = (kube_ovn.label_parts(), kube_ovn.effective_selection());
+    if selection != Selection::Affinity {
+        template["spec"]["nodeSelector"][key] = json!(value);
+    }
+    if selection != Selection::Selector {
+        let requirement = match value {
+            "" => json!({ "key": key, "operator": "Exists" }),
+            _ => json!({ "key": key, "operator": "In", "values": [value] }),
+        };
+        template["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] =
+            json!({ "nodeSelectorTerms": [{ "matchExpressions": [requirement] }] });
+    }
+}
+
+/// A template for the members' nodes, with the sockets and files of their databases.
+fn member_template(kube_ovn: &KubeOvnShape, app: &str, env: &Value) -> Value {
+    let mounts = [("host-run-ovn", "/run/ovn", "/var/run/ovn"), ("host-config-ovn", &kube_ovn.directory, DATABASES)];
+    let mut template = template(kube_ovn, (app, app), env, &mounts);
+    apart(&mut template, app);
+    confine(&mut template, kube_ovn);
+    template
+}
+
 fn central(kube_ovn: &KubeOvnShape, listed: &str) -> Part {
     let field =
         |name: &str, path: &str| json!({ "name": name, "valueFrom": { "fieldRef": { "apiVersion": "v1", "fieldPath": path } } });
@@ -138,40 +182,44 @@ fn central(kube_ovn: &KubeOvnShape, listed: &str) -> Part {
         field("POD_NAMESPACE", "metadata.namespace"),
         { "name": "OVN_LEADER_PROBE_INTERVAL", "value": "5" },
     ]);
-    let mounts = [("host-run-ovn", "/run/ovn", "/var/run/ovn"), ("host-config-ovn", "/etc/origin/ovn", "/etc/ovn")];
-    let mut template = template(kube_ovn, (CENTRAL, CENTRAL), &env, &mounts);
-    apart(&mut template, CENTRAL);
-    template["spec"]["nodeSelector"][ROLE] = json!("master");
+    let mut template = member_template(kube_ovn, CENTRAL, &env);
     let container = &mut template["spec"]["containers"][0];
     container["command"] = json!(["bash", "/kube-ovn/start-db.sh"]);
-    container["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
     container["readinessProbe"] =
         json!({ "exec": { "command": ["bash", "/kube-ovn/ovn-healthcheck.sh"] }, "periodSeconds": 15, "timeoutSeconds": 45 });
-    Part { name: CENTRAL, app: CENTRAL, template }
+    Part::new(kube_ovn, CENTRAL, template)
 }
 
-/// A Deployment that is told where the databases are.
-fn client(kube_ovn: &KubeOvnShape, (name, app, container): (&'static str, &'static str, &str), listed: &str) -> Part {
+fn monitor(kube_ovn: &KubeOvnShape) -> Part {
+    Part::new(kube_ovn, MONITOR, member_template(kube_ovn, MONITOR, &json!([{ "name": "ENABLE_SSL", "value": "false" }])))
+}
+
+fn controller(kube_ovn: &KubeOvnShape, listed: &str) -> Part {
     let env = json!([{ "name": "ENABLE_SSL", "value": "false" }, { "name": "OVN_DB_IPS", "value": listed }]);
-    let mut template = template(kube_ovn, (app, container), &env, &[("kube-ovn-log", "/var/log/kube-ovn", "/var/log/kube-ovn")]);
-    apart(&mut template, app);
-    Part { name, app, template }
+    let mut template =
+        template(kube_ovn, (CONTROLLER, CONTROLLER), &env, &[("kube-ovn-log", "/var/log/kube-ovn", "/var/log/kube-ovn")]);
+    apart(&mut template, CONTROLLER);
+    if kube_ovn.installer == Installer::Script && kube_ovn.is_at_least(12, 4) {
+        confine(&mut template, kube_ovn);
+    }
+    Part::new(kube_ovn, CONTROLLER, template)
 }
 
 fn vswitch(kube_ovn: &KubeOvnShape, listed: &str) -> Part {
     let env = json!([{ "name": "ENABLE_SSL", "value": "false" }, { "name": "HW_OFFLOAD", "value": "false" },
         { "name": "OVN_DB_IPS", "value": listed }]);
-    let mounts = [
-        ("host-config-openvswitch", "/etc/origin/openvswitch", "/etc/openvswitch"),
-        ("host-config-ovn", "/etc/origin/ovn", "/etc/ovn"),
-    ];
-    Part { name: "ovs-ovn", app: "ovs", template: template(kube_ovn, ("ovs", "openvswitch"), &env, &mounts) }
+    let own = Path::new(&kube_ovn.directory).with_file_name("openvswitch").display().to_string();
+    let mut mounts = vec![("host-config-openvswitch", own.as_str(), "/etc/openvswitch")];
+    if !kube_ovn.is_at_least(13, 0) {
+        mounts.push(("host-config-ovn", &kube_ovn.directory, DATABASES));
+    }
+    Part::new(kube_ovn, "ovs-ovn", template(kube_ovn, ("ovs", "openvswitch"), &env, &mounts))
 }
 
 fn agent(kube_ovn: &KubeOvnShape) -> Part {
     let env = json!([{ "name": "ENABLE_SSL", "value": "false" }]);
     let template = template(kube_ovn, ("kube-ovn-cni", "cni-server"), &env, &[]);
-    Part { name: "kube-ovn-cni", app: "kube-ovn-cni", template }
+    Part::new(kube_ovn, "kube-ovn-cni", template)
 }
 
 /// A Deployment, its replica set and its pods, one on each of these nodes.
@@ -181,15 +229,14 @@ fn deployment(
     (surge, unavailable): (Value, Value),
     nodes: &[(String, Ipv4Addr)],
 ) -> Vec<Draft> {
-    let Part { name: deployment, app, template } = part;
+    let Part { name: deployment, namespace, selector, template } = part;
     let replicas = nodes.len();
-    let selector = json!({ "matchLabels": { "app": app } });
     let counts =
         json!({ "replicas": replicas, "readyReplicas": replicas, "availableReplicas": replicas, "observedGeneration": 1 });
     let mut status = counts.clone();
     status["updatedReplicas"] = json!(replicas);
     let object = json!({
-        "metadata": { "name": deployment, "namespace": NAMESPACE, "labels": { "app": app },
+        "metadata": { "name": deployment, "namespace": namespace,
             "annotations": { "deployment.kubernetes.io/revision": "1" } },
         "spec": { "replicas": replicas, "selector": selector, "template": template, "revisionHistoryLimit": 10,
             "progressDeadlineSeconds": 600,
@@ -200,22 +247,22 @@ fn deployment(
     let set_name = name(&set).to_owned();
     let hashed = set["spec"]["template"].clone();
     let mut all =
-        vec![Draft::new(DEPLOYMENTS, object), Draft::new(REPLICASETS, set).owned_by(&DEPLOYMENTS, NAMESPACE, deployment)];
+        vec![Draft::new(DEPLOYMENTS, object), Draft::new(REPLICASETS, set).owned_by(&DEPLOYMENTS, namespace, deployment)];
     for (node, address) in nodes {
-        let mut pod = pod_of(&hashed, NAMESPACE, &format!("{set_name}-{}", plan.suffix()));
+        let mut pod = pod_of(&hashed, namespace, &format!("{set_name}-{}", plan.suffix()));
         start_on(&mut pod, node, &address.to_string(), &plan.ago(POD_AGE));
-        all.push(Draft::new(PODS, pod).owned_by(&REPLICASETS, NAMESPACE, &set_name).aged(POD_AGE));
+        all.push(Draft::new(PODS, pod).owned_by(&REPLICASETS, namespace, &set_name).aged(POD_AGE));
     }
     all
 }
 
 /// A DaemonSet with its pods, one on every node.
 fn daemons(plan: &mut Plan<'_>, part: &Part, strategy: &Value, nodes: &[(String, Ipv4Addr)]) -> Vec<Draft> {
-    let Part { name: set, app, template } = part;
+    let Part { name: set, namespace, selector, template } = part;
     let count = nodes.len();
     let object = json!({
-        "metadata": { "name": set, "namespace": NAMESPACE, "labels": { "app": app } },
-        "spec": { "selector": { "matchLabels": { "app": app } }, "template": template, "updateStrategy": strategy,
+        "metadata": { "name": set, "namespace": namespace },
+        "spec": { "selector": selector, "template": template, "updateStrategy": strategy,
             "revisionHistoryLimit": 10 },
         "status": { "currentNumberScheduled": count, "desiredNumberScheduled": count, "numberAvailable": count,
             "numberMisscheduled": 0, "numberReady": count, "updatedNumberScheduled": count, "observedGeneration": 1 },
@@ -224,9 +271,9 @@ fn daemons(plan: &mut Plan<'_>, part: &Part, strategy: &Value, nodes: &[(String,
     hashed["metadata"]["labels"][REVISION_HASH] = json!(template_hash(template));
     let mut all = vec![Draft::new(DAEMONSETS, object)];
     for (node, address) in nodes {
-        let mut pod = pod_of(&hashed, NAMESPACE, &format!("{set}-{}", plan.suffix()));
+        let mut pod = pod_of(&hashed, namespace, &format!("{set}-{}", plan.suffix()));
         start_on(&mut pod, node, &address.to_string(), &plan.ago(POD_AGE));
-        all.push(Draft::new(PODS, pod).owned_by(&DAEMONSETS, NAMESPACE, set).aged(POD_AGE));
+        all.push(Draft::new(PODS, pod).owned_by(&DAEMONSETS, namespace, set).aged(POD_AGE));
     }
     all
 }

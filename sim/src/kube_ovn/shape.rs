@@ -25,6 +25,44 @@ pub struct KubeOvnShape {
     pub stale_leader_labels: bool,
     /// Whether both databases still list a server of a node that is gone.
     pub ghost: bool,
+    /// What created Kube-OVN's objects.
+    pub installer: Installer,
+    /// How ovn-central and the monitor select nodes; as the installer does in this version if absent.
+    pub selection: Option<Selection>,
+    /// The label that they select by: `KEY=VALUE` or `KEY`.
+    pub label: String,
+    /// The namespace of all of Kube-OVN's workloads.
+    pub namespace: String,
+    /// Where the databases are on a node.
+    pub directory: String,
+    /// Whether the nodes' `/etc` is read-only.
+    pub read_only_etc: bool,
+    /// The index of the member whose node runs kube-ovn-monitor.
+    pub monitor_member: usize,
+}
+
+/// A way to install Kube-OVN.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Installer {
+    /// `install.sh`. From 1.12.4 on it also confines kube-ovn-controller to the members' nodes.
+    Script,
+    /// The Helm chart `kube-ovn`.
+    Chart,
+    /// The Helm chart `kube-ovn-v2`, whose workloads select their pods by `app.kubernetes.io` labels.
+    ChartV2,
+}
+
+/// Where a pod template names the label of the members' nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Selection {
+    /// In `nodeSelector`.
+    Selector,
+    /// In a required node affinity, as the charts do from 1.16 on.
+    Affinity,
+    /// In both, as `kube-ovn-v2` does on the master branch.
+    Both,
 }
 
 impl Default for KubeOvnShape {
@@ -37,6 +75,13 @@ impl Default for KubeOvnShape {
             stale_files: false,
             stale_leader_labels: false,
             ghost: false,
+            installer: Installer::Chart,
+            selection: None,
+            label: "kube-ovn/role=master".to_owned(),
+            namespace: "kube-system".to_owned(),
+            directory: "/etc/origin/ovn".to_owned(),
+            read_only_etc: false,
+            monitor_member: 0,
         }
     }
 }
@@ -48,6 +93,26 @@ pub const VERSION: &str = "1.13.2";
 const LAST_ON_DELETE: u64 = 11;
 
 impl KubeOvnShape {
+    /// Kube-OVN on Talos Linux.
+    pub fn talos() -> Self {
+        Self { directory: "/var/lib/ovn".to_owned(), read_only_etc: true, ..Self::default() }
+    }
+
+    /// Whether the version is at least 1.`minor`.`patch`. A tag that is not a version counts as the newest.
+    pub(super) fn is_at_least(&self, minor: u64, patch: u64) -> bool {
+        !semver::Version::parse(&self.version).is_ok_and(|version| version < semver::Version::new(1, minor, patch))
+    }
+
+    pub(super) fn effective_selection(&self) -> Selection {
+        let by_affinity = self.installer != Installer::Script && self.is_at_least(16, 0);
+        self.selection.unwrap_or(if by_affinity { Selection::Affinity } else { Selection::Selector })
+    }
+
+    /// The label's key and value.
+    pub(super) fn label_parts(&self) -> (&str, &str) {
+        self.label.split_once('=').unwrap_or((&self.label, ""))
+    }
+
     /// Whether the pods of ovs-ovn take up a change only when somebody deletes them: so it was up to 1.11.
     pub fn is_on_delete(&self) -> bool {
         semver::Version::parse(&self.version).is_ok_and(|version| version.major == 1 && version.minor <= LAST_ON_DELETE)

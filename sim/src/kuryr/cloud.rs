@@ -1,12 +1,17 @@
 //! What Kuryr makes in the cloud.
 
-use super::ground::Ground;
-use super::tenant::Tenant;
+use super::ground::{Ground, MACHINE_RANGE};
+use super::tenant::{Router, Tenant};
+use crate::openstack::Kind;
 use crate::openstack::objects::Device;
+
+const POD_RANGE: &str = "10.128.0.0/14";
+/// Twice the size of the cluster's service network: Octavia takes addresses of its own.
+const SERVICE_RANGE: &str = "172.30.0.0/15";
 
 /// What all of Kuryr's objects of one cluster hang on.
 pub(crate) struct Base {
-    pub(crate) router: String,
+    pub(crate) router: Router,
     pub(crate) pool: String,
     pub(crate) group: String,
     pub(crate) service_network: String,
@@ -27,23 +32,52 @@ pub(crate) fn base(tenant: &mut Tenant<'_>, ground: &Ground) -> Base {
     let infra = tenant.infra.clone();
     let named = |suffix: &str| format!("{infra}-{suffix}");
     let (service_network, service_subnet) =
-        tenant.network([named("kuryr-service-network"), named("kuryr-service-subnet")], "172.30.0.0/15", "172.31.255.254", None);
-    tenant.interface(&ground.router, (&service_network, &service_subnet), "172.31.255.254");
+        tenant.network([named("kuryr-service-network"), named("kuryr-service-subnet")], SERVICE_RANGE, "172.31.255.254", None);
+    tenant.interface(&ground.router, (&service_network, &service_subnet), ["172.31.255.254", "172.31.0.3"]);
     let dhcp = Device { id: "dhcp-agent", owner: "network:dhcp" };
     tenant.port("", (&service_network, &service_subnet, "172.31.0.2"), &dhcp, &[]);
-    let pool = tenant.subnet_pool(&named("kuryr-pod-subnetpool"), &["10.128.0.0/14"], 23);
+    let pool = tenant.subnet_pool(&named("kuryr-pod-subnetpool"), &[POD_RANGE], 23);
     let group = tenant.security_group(&named("kuryr-pods-security-group"), "");
+    open_machines(tenant, ground);
     Base { router: ground.router.clone(), pool, group, service_network, service_subnet }
 }
 
-/// Lays the network of a namespace.
-pub(crate) fn namespace(tenant: &mut Tenant<'_>, base: &Base, name: &str, index: usize) -> NamespaceNetwork {
+/// Adds the network operator's rules to the machines' security groups. Nothing marks them, and nothing removes them.
+fn open_machines(tenant: &mut Tenant<'_>, ground: &Ground) {
+    let [masters, workers] = &ground.groups;
+    let single: [(&str, &str, &[u16]); 4] = [
+        (masters, SERVICE_RANGE, &[2379, 6443]),
+        (masters, MACHINE_RANGE, &[2379, 2380]),
+        (masters, POD_RANGE, &[2379, 10250, 10257, 10259]),
+        (workers, POD_RANGE, &[1936, 10250]),
+    ];
+    for (group, range, ports) in single {
+        for port in ports {
+            tenant.let_in(group, range, "tcp", [*port; 2]);
+        }
+    }
+    for group in &ground.groups {
+        for protocol in ["tcp", "udp"] {
+            tenant.let_in(group, POD_RANGE, protocol, [53, 53]);
+            tenant.let_in(group, POD_RANGE, protocol, [9000, 9999]);
+        }
+    }
+}
+
+/// Lays the network of a namespace; under the old names if no `uid` is given.
+pub(crate) fn namespace(tenant: &mut Tenant<'_>, base: &Base, name: &str, uid: Option<&str>, index: usize) -> NamespaceNetwork {
     let (second, third) = (128 + index / 128, (index % 128) * 2);
     let cidr = format!("10.{second}.{third}.0/23");
     let gateway = format!("10.{second}.{third}.1");
-    let names = [format!("ns/{name}-net"), format!("ns/{name}-subnet")];
+    let names = ["net", "subnet"].map(|kind| uid.map_or_else(|| format!("ns/{name}-{kind}"), |uid| format!("{uid}/{name}")));
     let (network, subnet) = tenant.network(names, &cidr, &gateway, Some(&base.pool));
-    tenant.interface(&base.router, (&network, &subnet), &gateway);
+    for (kind, id) in [(Kind::Network, &network), (Kind::Subnet, &subnet)] {
+        if let Some(object) = tenant.state.get_mut(kind, id).filter(|_| uid.is_some()) {
+            object["description"] = tenant.tags.join(",").into();
+        }
+    }
+    let snat = format!("10.{second}.{}.254", third + 1);
+    tenant.untagged().interface(&base.router, (&network, &subnet), [&gateway, &snat]);
     let found = NamespaceNetwork { network, subnet, cidr, index };
     let metadata = Device { id: &format!("ovnmeta-{}", found.network), owner: "network:distributed" };
     tenant.port("", (&found.network, &found.subnet, &address(&found, 0)), &metadata, &[]);

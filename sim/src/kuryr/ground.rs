@@ -2,40 +2,48 @@
 
 use std::collections::BTreeMap;
 
-use super::tenant::Tenant;
-use crate::openstack::Owner;
+use super::KuryrShape;
+use super::tenant::{Router, Tenant};
 use crate::openstack::objects::Device;
 
-/// What a router of the installer's says of itself; clean-ups spare it by this.
+/// What a router of the installer's says of itself.
 pub(crate) const BY_INSTALLER: &str = "Created By OpenShift Installer";
+/// The range of the machines' subnet.
+pub(super) const MACHINE_RANGE: &str = "10.0.0.0/16";
 
 /// The machines' part of a cluster.
 pub(crate) struct Ground {
-    /// The router that Kuryr's networks are on.
-    pub(crate) router: String,
+    /// The one router, for the machines' subnet and for Kuryr's.
+    pub(crate) router: Router,
+    /// The security groups of masters and of workers.
+    pub(crate) groups: [String; 2],
     /// The trunk of each node.
     pub(crate) trunks: BTreeMap<String, String>,
     /// The server of each node.
     pub(crate) servers: BTreeMap<String, String>,
 }
 
-/// Lays the ground for these nodes, given with their addresses; with a router of Kuryr's beside the installer's if it is to have one.
-pub(crate) fn lay(tenant: &mut Tenant<'_>, nodes: &[(String, String)], kuryrs: Option<Owner>) -> Ground {
+/// Lays the ground for these nodes, given with their addresses.
+pub(crate) fn lay(tenant: &mut Tenant<'_>, nodes: &[(String, String)], shape: KuryrShape) -> Ground {
     let infra = tenant.infra.clone();
     let named = |suffix: &str| format!("{infra}-{suffix}");
-    let installers = tenant.router(&named("external-router"), BY_INSTALLER);
-    let (network, subnet) = tenant.network([named("openshift"), named("nodes")], "10.0.0.0/16", "10.0.0.1", None);
-    tenant.interface(&installers, (&network, &subnet), "10.0.0.1");
-    let group = tenant.security_group(&named("worker"), &BY_INSTALLER.replace("By", "by"));
-    tenant.let_in(&group, "udp", [6081, 6081]);
+    let description = if shape.own_router { "" } else { BY_INSTALLER };
+    let router = tenant.router(&named("external-router"), description, shape.distributed_router);
+    let (network, subnet) = tenant.network([named("openshift"), named("nodes")], MACHINE_RANGE, "10.0.0.1", None);
+    tenant.untagged().interface(&router, (&network, &subnet), ["10.0.0.1", "10.0.0.2"]);
+    let [masters, workers] = ["master", "worker"].map(|role| {
+        let group = tenant.security_group(&named(role), &BY_INSTALLER.replace("By", "by"));
+        tenant.let_in(&group, MACHINE_RANGE, "udp", [6081, 6081]);
+        group
+    });
     let (mut trunks, mut servers) = (BTreeMap::new(), BTreeMap::new());
     for (node, address) in nodes {
         let server = tenant.server(node, &infra, address);
         let device = Device { id: &server, owner: "compute:nova" };
-        let port = tenant.port(&named(&format!("{node}-port")), (&network, &subnet, address), &device, &[&group]);
+        let group = if node.contains("master") { &masters } else { &workers };
+        let port = tenant.port(&named(&format!("{node}-port")), (&network, &subnet, address), &device, &[group]);
         trunks.insert(node.clone(), tenant.trunk(&named(&format!("{node}-trunk")), &port));
         servers.insert(node.clone(), server);
     }
-    let router = kuryrs.map_or(installers, |owner| tenant.of(owner).router(&named("kuryr-router"), ""));
-    Ground { router, trunks, servers }
+    Ground { router, groups: [masters, workers], trunks, servers }
 }

@@ -10,7 +10,7 @@ use super::cloud::{self, Base};
 use super::ground::{self, Ground};
 use super::objects::{self, PodPort, ServiceBalancer};
 use super::tenant::Tenant;
-use super::{POD_FINALIZER, POLICY_FINALIZER, SERVICE_FINALIZER};
+use super::{KuryrShape, POD_FINALIZER, POLICY_FINALIZER, SERVICE_FINALIZER};
 use crate::clock::rfc3339;
 use crate::machine_daemon::Units;
 use crate::openstack::objects::Device;
@@ -39,11 +39,10 @@ pub(crate) fn install(store: &Store, shape: &ClusterShape, machines: Arc<Units>)
     let tags = vec![format!("openshiftClusterID={infra}")];
     let mut tenant = Tenant { state: &mut state, infra, owner: Owner::Cluster, tags, at };
     let has_kuryr = shape.network == NetworkPlugin::Kuryr;
-    let ground = ground::lay(&mut tenant, &nodes, (has_kuryr && shape.kuryr.own_router).then_some(Owner::Kuryr));
+    let ground = ground::lay(&mut tenant, &nodes, shape.kuryr);
     tell_providers(store, &ground)?;
     if has_kuryr {
-        let forgets = shape.kuryr.forgotten_network;
-        Laying { store, tenant: tenant.of(Owner::Kuryr), ground: &ground, shape, forgets }.lay()?;
+        Laying { store, tenant: tenant.of(Owner::Kuryr), ground: &ground, shape, applications: 0 }.lay()?;
     }
     neighbours(&mut state, at);
     Ok(OpenStack::new(state, store.clock().clone(), machines))
@@ -69,8 +68,18 @@ struct Laying<'a> {
     tenant: Tenant<'a>,
     ground: &'a Ground,
     shape: &'a ClusterShape,
-    /// Whether the next application's network is forgotten.
-    forgets: bool,
+    /// How many namespaces of applications have been laid.
+    applications: usize,
+}
+
+/// How a service is reached from outside.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Exposure {
+    Internal,
+    /// By a floating IP that Kuryr allocates.
+    Allocated,
+    /// By a user's floating IP, which the service names.
+    Fixed,
 }
 
 impl Laying<'_> {
@@ -88,10 +97,12 @@ impl Laying<'_> {
 
     fn namespace(&mut self, base: &Base, ns: &str, index: usize, pods: &[Arc<Value>]) -> Result<(), ApiError> {
         let project = self.tenant.state.project().to_owned();
-        let network = cloud::namespace(&mut self.tenant, base, ns, index);
+        let object = self.store.get(&NAMESPACES, None, ns).filter(|_| !self.shape.kuryr.old_names);
+        let uid = object.as_deref().map(|object| text(object, "/metadata/uid"));
+        let network = cloud::namespace(&mut self.tenant, base, ns, uid, index);
         let is_application = !ns.starts_with("openshift-");
-        if !(is_application && std::mem::take(&mut self.forgets)) {
-            self.create(&KURYRNETWORKS, objects::network(ns, &project, &base.router, &network))?;
+        if !(is_application && self.applications == 0 && self.shape.kuryr.forgotten_network) {
+            self.create(&KURYRNETWORKS, objects::network(ns, &project, &base.router.id, &network))?;
         }
         let policy = if is_application && index.is_multiple_of(2) { Some(self.policy(ns)?) } else { None };
         let groups: Vec<&str> = [Some(base.group.as_str()), policy.as_deref()].into_iter().flatten().collect();
@@ -111,7 +122,12 @@ impl Laying<'_> {
             cloud::pod_port(&mut self.tenant, &network, (spare.0, &spare.1), trunk, &[&base.group]);
         }
         if is_application {
-            self.service(base, ns, index, if index.is_multiple_of(3) { "LoadBalancer" } else { "ClusterIP" })?;
+            let exposure = if self.applications.is_multiple_of(3) { Exposure::Allocated } else { Exposure::Internal };
+            self.service(base, (ns, "web"), &format!("172.30.{}.{}", 10 + index / 250, 1 + index % 250), exposure)?;
+            if self.applications == 0 && self.shape.kuryr.fixed_address {
+                self.service(base, (ns, "fixed"), "172.30.9.1", Exposure::Fixed)?;
+            }
+            self.applications += 1;
         }
         Ok(())
     }
@@ -127,21 +143,35 @@ impl Laying<'_> {
         Ok(group)
     }
 
-    fn service(&mut self, base: &Base, ns: &str, index: usize, kind: &str) -> Result<(), ApiError> {
-        let (service, address) = ("web", format!("172.30.{}.{}", 10 + index / 250, 1 + index % 250));
-        let at = (base.service_network.as_str(), base.service_subnet.as_str(), address.as_str());
+    fn service(&mut self, base: &Base, (ns, service): (&str, &str), address: &str, exposure: Exposure) -> Result<(), ApiError> {
+        let kind = if exposure == Exposure::Internal { "ClusterIP" } else { "LoadBalancer" };
+        let at = (base.service_network.as_str(), base.service_subnet.as_str(), address);
         let (balancer, port) = self.tenant.balancer(&format!("{ns}/{service}"), at);
         if self.shape.kuryr.stubborn_balancer && self.tenant.state.stubborn.is_empty() {
             self.tenant.state.stubborn.insert(balancer.clone());
         }
-        let mut object = service_object(ns, service, kind, &address);
+        let mut object = service_object(ns, service, kind, address);
         object["spec"]["selector"] = json!({ "app": service });
-        self.create(&SERVICES, object)?;
-        self.keep(&SERVICES, ns, service, SERVICE_FINALIZER)?;
         let project = self.tenant.state.project().to_owned();
         let (balancer, port, subnet) = (balancer.as_str(), port.as_str(), base.service_subnet.as_str());
-        let of = ServiceBalancer { ns, service, kind, project: &project, balancer, port, subnet, address: &address };
-        self.create(&KURYRLOADBALANCERS, objects::balancer(&of))
+        let of = ServiceBalancer { ns, service, kind, project: &project, balancer, port, subnet, address };
+        let mut record = objects::balancer(&of);
+        let floating = match exposure {
+            Exposure::Internal => None,
+            Exposure::Allocated => Some((self.tenant.floating_ip("kuryr_lb", port), "pool")),
+            Exposure::Fixed => Some((self.tenant.of(Owner::Person).untagged().floating_ip("", port), "user")),
+        };
+        if let Some(((id, external), method)) = floating {
+            object["status"]["loadBalancer"]["ingress"] = json!([{ "ip": external }]);
+            record["status"]["service_pub_ip_info"] = json!({ "ip_id": id, "ip_addr": external, "alloc_method": method });
+            if exposure == Exposure::Fixed {
+                object["spec"]["loadBalancerIP"] = json!(external);
+                record["spec"]["lb_ip"] = json!(external);
+            }
+        }
+        self.create(&SERVICES, object)?;
+        self.keep(&SERVICES, ns, service, SERVICE_FINALIZER)?;
+        self.create(&KURYRLOADBALANCERS, record)
     }
 
     /// Stores an object as old as the cluster.
@@ -187,22 +217,24 @@ fn neighbours(state: &mut State, at: DateTime<Utc>) {
     let tags = vec![format!("openshiftClusterID={infra}")];
     let mut tenant = Tenant { state, infra, owner: Owner::OtherCluster, tags, at };
     let nodes = ["master-0", "worker-0", "worker-1"].map(|node| (node.to_owned(), "10.0.64.7".to_owned()));
-    let ground = ground::lay(&mut tenant, &nodes, Some(Owner::OtherCluster));
+    let ground = ground::lay(&mut tenant, &nodes, KuryrShape { own_router: true, ..KuryrShape::default() });
     let base = cloud::base(&mut tenant, &ground);
     for (index, ns) in ["shop-0", "shop-1"].into_iter().enumerate() {
-        let network = cloud::namespace(&mut tenant, &base, ns, index);
+        let uid = tenant.state.id();
+        let network = cloud::namespace(&mut tenant, &base, ns, Some(&uid), index);
         let policy = cloud::policy_group(&mut tenant, &format!("{ns}/allow-same-namespace"));
         for (nth, trunk) in ground.trunks.values().enumerate() {
             let address = cloud::address(&network, nth + 1);
             cloud::pod_port(&mut tenant, &network, (&format!("web-{nth}"), &address), trunk, &[&base.group, &policy]);
         }
         let address = format!("172.30.10.{}", index + 1);
-        tenant.balancer(&format!("{ns}/web"), (&base.service_network, &base.service_subnet, &address));
+        let (_, port) = tenant.balancer(&format!("{ns}/web"), (&base.service_network, &base.service_subnet, &address));
+        tenant.floating_ip("kuryr_lb", &port);
     }
     let mut person = Tenant { state, infra: String::new(), owner: Owner::Person, tags: vec![], at };
-    let router = person.router("lab-router", "");
+    let router = person.router("lab-router", "", false);
     let (network, subnet) = person.network(["lab".to_owned(), "lab-subnet".to_owned()], "192.168.24.0/24", "192.168.24.1", None);
-    person.interface(&router, (&network, &subnet), "192.168.24.1");
+    person.interface(&router, (&network, &subnet), ["192.168.24.1", "192.168.24.2"]);
     let group = person.security_group("lab-ssh", "Kuryr-Kubernetes Network Policy experiments");
     let server = person.server("lab-vm", "", "192.168.24.10");
     let device = Device { id: &server, owner: "compute:nova" };

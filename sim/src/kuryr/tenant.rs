@@ -18,10 +18,22 @@ pub(crate) struct Tenant<'a> {
     pub(crate) at: DateTime<Utc>,
 }
 
+/// A router. Neutron shows only administrators whether it is distributed.
+#[derive(Clone)]
+pub(crate) struct Router {
+    pub(crate) id: String,
+    distributed: bool,
+}
+
 impl Tenant<'_> {
     /// The same tenant, making objects of another part of it.
     pub(crate) fn of(&mut self, owner: Owner) -> Tenant<'_> {
         Tenant { state: self.state, infra: self.infra.clone(), owner, tags: self.tags.clone(), at: self.at }
+    }
+
+    /// The same tenant, making objects without tags.
+    pub(crate) fn untagged(&mut self) -> Tenant<'_> {
+        Tenant { tags: vec![], ..self.of(self.owner.clone()) }
     }
 
     fn make(&mut self, kind: Kind, name: &str, description: &str, form: impl FnOnce(&Common<'_>) -> Value) -> String {
@@ -47,14 +59,28 @@ impl Tenant<'_> {
         (network, subnet)
     }
 
-    pub(crate) fn router(&mut self, name: &str, description: &str) -> String {
-        self.make(Kind::Router, name, description, objects::router)
+    pub(crate) fn router(&mut self, name: &str, description: &str, distributed: bool) -> Router {
+        Router { id: self.make(Kind::Router, name, description, objects::router), distributed }
     }
 
-    /// A router's interface on a subnet.
-    pub(crate) fn interface(&mut self, router: &str, (network, subnet): (&str, &str), address: &str) -> String {
-        let device = Device { id: router, owner: "network:router_interface" };
-        self.port("", (network, subnet, address), &device, &[])
+    /// A router's interface on a subnet. A distributed router also takes the second address, for SNAT.
+    pub(crate) fn interface(&mut self, router: &Router, (network, subnet): (&str, &str), [gateway, snat]: [&str; 2]) {
+        let owner = if router.distributed { "network:router_interface_distributed" } else { "network:router_interface" };
+        self.port("", (network, subnet, gateway), &Device { id: &router.id, owner }, &[]);
+        if router.distributed {
+            let device = Device { id: &router.id, owner: objects::SNAT };
+            self.make(Kind::Port, "", "", |common| {
+                objects::port(&Common { project: "", tags: &[], ..*common }, network, (subnet, snat), &device, &[])
+            });
+        }
+    }
+
+    /// A new floating IP that leads to a port; its id and address.
+    pub(crate) fn floating_ip(&mut self, description: &str, port: &str) -> (String, String) {
+        let address = self.state.allocate_address();
+        let id = self.make(Kind::FloatingIp, "", description, |common| objects::floating_ip(common, &address));
+        self.state.associate(&id, Some(port));
+        (id, address)
     }
 
     pub(crate) fn port(&mut self, name: &str, at: (&str, &str, &str), device: &Device<'_>, groups: &[&str]) -> String {
@@ -80,13 +106,14 @@ impl Tenant<'_> {
         self.make(Kind::SecurityGroup, name, description, objects::security_group)
     }
 
-    /// Lets members of a security group send to one another at these ports.
-    pub(crate) fn let_in(&mut self, group: &str, protocol: &str, [from, to]: [u16; 2]) {
+    /// Lets a range of addresses reach the members of a security group at these ports.
+    pub(crate) fn let_in(&mut self, group: &str, range: &str, protocol: &str, [from, to]: [u16; 2]) {
         let rule = json!({ "id": self.state.id(), "direction": "ingress", "ethertype": "IPv4", "protocol": protocol,
-            "port_range_min": from, "port_range_max": to, "remote_group_id": group, "remote_ip_prefix": null,
-            "security_group_id": group });
-        if let Some(group) = self.state.get_mut(Kind::SecurityGroup, group) {
-            group["security_group_rules"] = json!([rule]);
+            "port_range_min": from, "port_range_max": to, "remote_group_id": null, "remote_ip_prefix": range,
+            "security_group_id": group, "description": "" });
+        let group = self.state.get_mut(Kind::SecurityGroup, group);
+        if let Some(rules) = group.and_then(|group| group["security_group_rules"].as_array_mut()) {
+            rules.push(rule);
         }
     }
 

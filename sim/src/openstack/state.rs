@@ -29,6 +29,8 @@ pub enum Kind {
     SecurityGroup,
     /// A subnet pool.
     SubnetPool,
+    /// A floating IP.
+    FloatingIp,
     /// A load balancer of Octavia.
     LoadBalancer,
     /// A server of Nova.
@@ -37,8 +39,16 @@ pub enum Kind {
 
 impl Kind {
     /// Every kind that Neutron serves.
-    pub(super) const NETWORK: [Self; 7] =
-        [Self::Network, Self::Subnet, Self::Port, Self::Router, Self::Trunk, Self::SecurityGroup, Self::SubnetPool];
+    pub(super) const NETWORK: [Self; 8] = [
+        Self::Network,
+        Self::Subnet,
+        Self::Port,
+        Self::Router,
+        Self::Trunk,
+        Self::SecurityGroup,
+        Self::SubnetPool,
+        Self::FloatingIp,
+    ];
 
     /// The key of one object in a body.
     pub fn one(self) -> &'static str {
@@ -50,6 +60,7 @@ impl Kind {
             Self::Trunk => "trunk",
             Self::SecurityGroup => "security_group",
             Self::SubnetPool => "subnetpool",
+            Self::FloatingIp => "floatingip",
             Self::LoadBalancer => "loadbalancer",
             Self::Server => "server",
         }
@@ -71,7 +82,7 @@ impl Kind {
 pub enum Owner {
     /// Kuryr of this cluster: to be cleaned up once another plugin took over.
     Kuryr,
-    /// The rest of this cluster: its machines, their network and ports.
+    /// The rest of this cluster: its machines, their network, ports and router, and what its cloud controller makes.
     Cluster,
     /// Another cluster of the same project.
     OtherCluster,
@@ -113,6 +124,10 @@ pub(crate) struct State {
     /// Machines whose power is to be taken away and given back.
     pub(super) power_cycles: Vec<PowerCycle>,
     pub(super) audit: Vec<CloudRecord>,
+    /// Deleted objects that had an owner other than Kuryr, in order.
+    pub(crate) lost: Vec<CloudObject>,
+    /// How many floating IPs have been allocated.
+    pub(super) allocated: u32,
     rng: Rng,
 }
 
@@ -132,6 +147,8 @@ impl State {
             actions: BTreeMap::new(),
             power_cycles: vec![],
             audit: vec![],
+            lost: vec![],
+            allocated: 0,
             rng,
         }
     }
@@ -157,14 +174,26 @@ impl State {
     }
 
     /// Whose an object is.
-    pub(super) fn owner(&self, id: &str) -> Option<&Owner> {
+    pub(crate) fn owner(&self, id: &str) -> Option<&Owner> {
         self.owners.get(id)
     }
 
     /// Forgets an object.
     pub(crate) fn remove(&mut self, kind: Kind, id: &str) -> Option<Value> {
+        let object = self.tables.get_mut(&kind)?.remove(id)?;
+        if let Some(owner) = self.owners.remove(id).filter(|owner| *owner != Owner::Kuryr) {
+            self.lost.push(CloudObject { kind, id: id.to_owned(), owner: Some(owner), object: object.clone() });
+        }
+        if kind == Kind::Port {
+            self.detach_floating_ips(id);
+        }
+        Some(object)
+    }
+
+    /// Removes an object for its owner, which does not count as a loss.
+    pub(crate) fn release(&mut self, kind: Kind, id: &str) {
         self.owners.remove(id);
-        self.tables.get_mut(&kind)?.remove(id)
+        self.remove(kind, id);
     }
 
     /// The object of this id.

@@ -139,7 +139,7 @@ pub(crate) fn selects(selector: &Value, labels: &Value) -> bool {
     equal && expressions
 }
 
-fn expression_holds(expression: &Value, labels: &Value) -> bool {
+pub(super) fn expression_holds(expression: &Value, labels: &Value) -> bool {
     let value = labels.get(text(expression, "/key"));
     let listed = || expression["values"].as_array().is_some_and(|all| value.is_some_and(|v| all.contains(v)));
     match text(expression, "/operator") {

@@ -14,6 +14,7 @@ pub(crate) mod network;
 pub(crate) mod nodes;
 pub(crate) mod operators;
 mod overlays;
+pub(crate) mod placement;
 pub(crate) mod pools;
 pub mod shape;
 pub(crate) mod signers;

@@ -66,7 +66,7 @@ pub async fn kick(sim: &Sim, node: &str, database: Database, id: &str) -> Result
 /// Runs a command in the pod of ovn-central on a node, as the API server has it run.
 pub async fn exec(sim: &Sim, node: &str, words: &[&str]) -> windlass_sim::containers::Output {
     let pod = central(sim).pod(node).expect("a pod");
-    exec_in(sim, "kube-system", &pod, words).await
+    exec_in(sim, central(sim).namespace(), &pod, words).await
 }
 
 /// Runs a command in the first container of a pod.

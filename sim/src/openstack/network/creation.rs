@@ -48,7 +48,7 @@ pub(super) fn create(state: &mut State, kind: Kind, question: &Question<'_>) -> 
             let prefixes: Vec<&str> = asked["prefixes"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
             objects::subnet_pool(&common, &prefixes, 23)
         }
-        Kind::LoadBalancer | Kind::Server => return Err(Refusal::no_such_method()),
+        Kind::FloatingIp | Kind::LoadBalancer | Kind::Server => return Err(Refusal::no_such_method()),
     };
     state.put(kind, None, object);
     Ok(Answer::new(201, json!({ kind.one(): known(state, kind, &id)? })))

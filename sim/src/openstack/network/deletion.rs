@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::objects::SNAT;
 use super::{AUTOMATIC, GATEWAY, ROUTER_PORTS, is_on, known, owner_of};
 use crate::openstack::answer::Refusal;
 use crate::openstack::state::{Kind, State};
@@ -18,6 +19,7 @@ pub(super) fn delete(state: &mut State, kind: Kind, id: &str) -> Result<(), Refu
         Kind::Trunk => trunk(state, id)?,
         Kind::SecurityGroup => security_group(state, id)?,
         Kind::SubnetPool => subnet_pool(state, id)?,
+        Kind::FloatingIp => {}
         Kind::LoadBalancer | Kind::Server => return Err(Refusal::no_such_method()),
     }
     state.remove(kind, id);
@@ -75,7 +77,7 @@ fn strike(list: &mut Value, goes: impl Fn(&Value) -> bool) {
 fn port(state: &mut State, id: &str) -> Result<(), Refusal> {
     let port = known(state, Kind::Port, id)?;
     let owner = owner_of(port);
-    let is_router_port = ROUTER_PORTS.contains(&owner) || owner == GATEWAY;
+    let is_router_port = ROUTER_PORTS.contains(&owner) || owner == GATEWAY || owner == SNAT;
     let has_router = state.get(Kind::Router, text(port, "/device_id")).is_some();
     let has_address = port["fixed_ips"].as_array().is_some_and(|ips| !ips.is_empty());
     if is_router_port && has_router && has_address {

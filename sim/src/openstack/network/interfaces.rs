@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::deletion::forget_port;
-use super::objects::{Common, Device, port};
+use super::objects::{Common, Device, SNAT, port};
 use super::{ROUTER_PORTS, is_on, known, owner_of};
 use crate::openstack::answer::{Answer, Question, Refusal};
 use crate::openstack::state::{Kind, State};
@@ -54,6 +54,15 @@ pub(super) fn remove(state: &mut State, router: &str, question: &Question<'_>) -
         text(found.ok_or_else(|| Refusal::new(404, "RouterInterfaceNotFoundForSubnet", message()))?, "/id").to_owned()
     };
     let on = text(known(state, Kind::Port, &port)?, "/fixed_ips/0/subnet_id").to_owned();
+    if state.routes_floating_ip(router, &on) {
+        let why = "as it is required by one or more floating IPs";
+        let message = format!("Router interface for subnet {on} on router {router} cannot be deleted, {why}.");
+        return Err(Refusal::new(409, "RouterInterfaceInUseByFloatingIP", message));
+    }
+    let snat = state.all(Kind::Port).find(|port| port["device_id"] == router && owner_of(port) == SNAT && is_on(port, &on));
+    if let Some(snat) = snat.map(|port| text(port, "/id").to_owned()) {
+        forget_port(state, &snat);
+    }
     let answer = shown(state, router, &port, &on);
     forget_port(state, &port);
     Ok(answer)

@@ -78,6 +78,7 @@ fn is_attribute(kind: Kind, key: &str) -> bool {
         Kind::Network => &["router:external", "mtu"],
         Kind::Subnet => &["network_id", "cidr", "gateway_ip", "ip_version", "enable_dhcp", "subnetpool_id"],
         Kind::Port => &["network_id", "device_id", "device_owner", "mac_address", "security_groups", "ip_allocation"],
+        Kind::FloatingIp => &["port_id", "router_id", "floating_ip_address", "fixed_ip_address", "floating_network_id"],
         Kind::Trunk => &["port_id"],
         Kind::SubnetPool => &["address_scope_id", "ip_version", "default_prefixlen", "is_default"],
         Kind::Router | Kind::SecurityGroup | Kind::LoadBalancer | Kind::Server => &[],

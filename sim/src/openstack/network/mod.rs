@@ -2,6 +2,7 @@
 
 mod creation;
 mod deletion;
+mod floating;
 mod interfaces;
 mod list;
 pub(crate) mod objects;
@@ -80,6 +81,7 @@ fn not_found(kind: Kind, id: &str) -> Refusal {
         Kind::Trunk => ("TrunkNotFound", format!("Trunk {id} could not be found.")),
         Kind::SecurityGroup => ("SecurityGroupNotFound", format!("Security group {id} does not exist")),
         Kind::SubnetPool => ("SubnetPoolNotFound", format!("Subnet pool {id} could not be found.")),
+        Kind::FloatingIp => ("FloatingIPNotFound", format!("Floating IP {id} could not be found")),
         Kind::LoadBalancer | Kind::Server => ("HTTPNotFound", "The resource could not be found.".to_owned()),
     };
     Refusal::new(404, name, message)

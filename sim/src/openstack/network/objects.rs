@@ -5,6 +5,11 @@ use serde_json::{Value, json};
 
 use crate::openstack::state::seconds;
 
+/// The device owner of a distributed router's second port on each subnet.
+pub(crate) const SNAT: &str = "network:router_centralized_snat";
+/// The external network, which is another project's.
+const EXTERNAL_NETWORK: &str = "6e0c41d7-52b8-4f3a-9c15-d80a7b3e2f64";
+
 /// What all objects have: id, name, project, tags, since when.
 pub(crate) struct Common<'a> {
     pub(crate) id: &'a str,
@@ -97,4 +102,13 @@ pub(crate) fn subnet_pool(common: &Common<'_>, prefixes: &[&str], length: u8) ->
             "max_prefixlen": "32", "address_scope_id": null, "ip_version": 4, "shared": false, "is_default": false,
             "default_quota": null }),
     )
+}
+
+/// A floating IP that leads to no port. Unlike other objects it has no name.
+pub(crate) fn floating_ip(common: &Common<'_>, address: &str) -> Value {
+    let own = json!({ "floating_ip_address": address, "floating_network_id": EXTERNAL_NETWORK, "status": "DOWN",
+        "port_id": null, "router_id": null, "fixed_ip_address": null });
+    let mut object = with(common, own);
+    object.as_object_mut().map(|fields| fields.remove("name"));
+    object
 }

@@ -1,0 +1,138 @@
+//! OpenStack's cloud controller: load balancers for services of that type, unless Kuryr is the plugin.
+
+use std::net::Ipv4Addr;
+
+use chrono::{DateTime, TimeDelta, Utc};
+use serde_json::{Value, json};
+
+use super::mirror::News;
+use super::{Controller, Cx};
+use crate::kuryr::Tenant;
+use crate::openstack::{Kind, OpenStack, Owner, State};
+use crate::store::resources::{NETWORKS_CONFIG, SERVICES};
+use crate::world::json::{name, namespace, text};
+use crate::world::network::Network;
+use crate::world::shape::NetworkPlugin;
+
+const FINALIZER: &str = "service.kubernetes.io/load-balancer-cleanup";
+/// How the description of a floating IP starts that the controller allocated. It deletes no other.
+const DESCRIPTION: &str = "Floating IP for Kubernetes external service";
+/// How long the controller takes to restart with load balancers enabled.
+const RESTART: TimeDelta = TimeDelta::minutes(2);
+/// The longest back-off after an address was not available.
+const RETRY: TimeDelta = TimeDelta::minutes(5);
+/// Where the balancers' addresses start in the machines' subnet.
+const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 0, 240, 1);
+
+pub(super) struct CloudController {
+    openstack: OpenStack,
+    enabled_at: Option<DateTime<Utc>>,
+    /// How many balancers it has created.
+    created: u32,
+}
+
+impl CloudController {
+    pub(super) fn new(openstack: OpenStack) -> Self {
+        Self { openstack, enabled_at: None, created: 0 }
+    }
+
+    /// Gives a service a balancer and returns its external address; `None` while the one that it names is not available.
+    fn ensure(&mut self, service: &Value, at: DateTime<Utc>) -> Option<String> {
+        let mut state = self.openstack.lock();
+        let called = balancer_name(service);
+        let mut tenant =
+            Tenant { state: &mut state, infra: String::new(), owner: Owner::Cluster, tags: vec![called.clone()], at };
+        let port = if let Some(balancer) = find(tenant.state, Kind::LoadBalancer, "name", &called) {
+            text(&balancer, "/vip_port_id").to_owned()
+        } else {
+            let of_machines = |subnet: &&Value| tenant.state.owner(text(subnet, "/id")) == Some(&Owner::Cluster);
+            let subnet = tenant.state.all(Kind::Subnet).find(of_machines)?.clone();
+            let address = Ipv4Addr::from(u32::from(FIRST_ADDRESS) + self.created).to_string();
+            self.created += 1;
+            tenant.balancer(&called, (text(&subnet, "/network_id"), text(&subnet, "/id"), &address)).1
+        };
+        if let Some(attached) = find(tenant.state, Kind::FloatingIp, "port_id", &port) {
+            return Some(text(&attached, "/floating_ip_address").to_owned());
+        }
+        let wanted = text(service, "/spec/loadBalancerIP");
+        if wanted.is_empty() {
+            let description = format!("{DESCRIPTION} {}/{} from cluster kubernetes", namespace(service), name(service));
+            return Some(tenant.untagged().floating_ip(&description, &port).1);
+        }
+        let free =
+            find(&state, Kind::FloatingIp, "floating_ip_address", wanted).filter(|floating| floating["port_id"].is_null())?;
+        let id = text(&free, "/id").to_owned();
+        if state.owner(&id) == Some(&Owner::Kuryr) {
+            // The service depends on it from now on, so it is no longer a leftover.
+            state.put(Kind::FloatingIp, Some(&Owner::Cluster), free);
+        }
+        state.associate(&id, Some(&port));
+        Some(wanted.to_owned())
+    }
+
+    fn delete_balancer(&self, service: &Value) {
+        let mut state = self.openstack.lock();
+        let Some(balancer) = find(&state, Kind::LoadBalancer, "name", &balancer_name(service)) else { return };
+        let port = text(&balancer, "/vip_port_id");
+        let floating = find(&state, Kind::FloatingIp, "port_id", port);
+        if let Some(own) = floating.filter(|floating| text(floating, "/description").starts_with(DESCRIPTION)) {
+            state.release(Kind::FloatingIp, text(&own, "/id"));
+        }
+        state.release(Kind::Port, port);
+        state.release(Kind::LoadBalancer, text(&balancer, "/id"));
+    }
+}
+
+impl Controller for CloudController {
+    fn name(&self) -> &'static str {
+        "cloud-controller"
+    }
+
+    fn concerns(&self, news: &News) -> bool {
+        news.of(&NETWORKS_CONFIG) || news.of(&SERVICES)
+    }
+
+    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
+        if Network::read(cx.store).running == NetworkPlugin::Kuryr {
+            return None;
+        }
+        let enabled_at = *self.enabled_at.get_or_insert(cx.now + RESTART);
+        if cx.now < enabled_at {
+            return Some(enabled_at);
+        }
+        let mut waiting = false;
+        for service in cx.store.list(&SERVICES) {
+            let wanted = service["spec"]["type"] == "LoadBalancer" && service["metadata"]["deletionTimestamp"].is_null();
+            let mut finalizers = service["metadata"]["finalizers"].as_array().cloned().unwrap_or_default();
+            let held = finalizers.iter().any(|finalizer| finalizer == FINALIZER);
+            let status = if wanted {
+                finalizers.extend((!held).then(|| json!(FINALIZER)));
+                self.ensure(&service, cx.now).map(|address| json!({ "ingress": [{ "ip": address }] }))
+            } else if held {
+                self.delete_balancer(&service);
+                finalizers.retain(|finalizer| finalizer != FINALIZER);
+                Some(json!({}))
+            } else {
+                continue;
+            };
+            waiting |= status.is_none();
+            cx.modify(&SERVICES, Some(namespace(&service)), name(&service), |service| {
+                if wanted != held {
+                    service["metadata"]["finalizers"] = json!(finalizers);
+                }
+                if let Some(status) = status {
+                    service["status"]["loadBalancer"] = status;
+                }
+            });
+        }
+        waiting.then(|| cx.now + RETRY)
+    }
+}
+
+fn balancer_name(service: &Value) -> String {
+    format!("kube_service_kubernetes_{}_{}", namespace(service), name(service))
+}
+
+fn find(state: &State, kind: Kind, attribute: &str, value: &str) -> Option<Value> {
+    state.all(kind).find(|object| object[attribute] == value).cloned()
+}

@@ -5,11 +5,11 @@ use serde_json::Value;
 use super::{Baseline, Violation, no_machine_deleted, no_node_remediated, rebooted};
 use crate::sim::Sim;
 use crate::store::resources::{DAEMONSETS, NAMESPACES, NETWORKS_CONFIG, NETWORKS_OPERATOR, NODES};
-use crate::world::json::{name, node_ready, text};
-use crate::world::network::CLUSTER;
+use crate::world::json::{condition_is, has_annotation, name, node_ready, text};
+use crate::world::network::{CLUSTER, IN_PROGRESS, LIVE_ANNOTATION};
 use crate::world::shape::NetworkPlugin;
 
-/// One reboot to be prepared, and one to take the new plugin.
+/// Offline: one rollout, and one reboot to take the new plugin. Live: two rollouts.
 const REBOOTS: usize = 2;
 
 impl Baseline {
@@ -26,6 +26,15 @@ impl Baseline {
         let operator = store.get(&NETWORKS_OPERATOR, None, CLUSTER).map_or(Value::Null, |operator| (*operator).clone());
         if !operator["spec"]["migration"].is_null() || !config["status"]["migration"].is_null() {
             found.push(Violation("the migration is still requested".to_owned()));
+        }
+        if condition_is(&config, IN_PROGRESS, "True") {
+            found.push(Violation("the live migration is still in progress".to_owned()));
+        }
+        if has_annotation(&config, LIVE_ANNOTATION) {
+            found.push(Violation(format!("the network still has the annotation {LIVE_ANNOTATION}")));
+        }
+        for node in &ledger.boots_without_bridge {
+            found.push(Violation(format!("node {node} booted without br-ex under OVN-Kubernetes and had no pod network")));
         }
         for plugin in NetworkPlugin::ALL.into_iter().filter(|plugin| *plugin != to) {
             let (namespace, set) = plugin.daemon_set();

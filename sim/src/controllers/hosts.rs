@@ -37,7 +37,7 @@ pub(super) enum Host {
     Up,
     /// The kubelet is silent.
     Down(Outage),
-    /// The kubelet speaks, and finds no pod network that its host is prepared for; only another boot can help.
+    /// The kubelet speaks, and finds no pod network that its host is prepared for; only another boot or plugin can help.
     Stranded,
     /// The kubelet speaks and waits for the pod network.
     Starting {
@@ -190,6 +190,10 @@ impl Kubelets {
         let now = cx.now;
         match host {
             Host::Up => Host::Up,
+            // OpenShift SDN needs no bridge.
+            Host::Stranded if !cx.shared.both_plugins && Network::read(cx.store).running == NetworkPlugin::Sdn => {
+                self.connect(cx, node, NetworkPlugin::Sdn)
+            }
             Host::Stranded => Host::Stranded,
             Host::Down(outage) if outage.back_at.is_some_and(|at| at <= now) => self.come_back(cx, node, &outage),
             Host::Down(mut outage) => {
@@ -240,17 +244,24 @@ impl Kubelets {
             let cause = Cause::Reboot(release.clone());
             return Host::Down(Outage { cause, scripted: true, ..Outage::new(now, back_at) });
         }
-        // A host on its way to another plugin keeps what the present one needs.
-        let leaves = network.prepared.is_some_and(|to| to != NetworkPlugin::Ovn);
-        if network.running == NetworkPlugin::Ovn && !leaves && prepared.is_some_and(|found| found != NetworkPlugin::Ovn) {
+        // With both plugins deployed, multus chooses by whether the host has `br-ex`.
+        let plugin = prepared.filter(|_| cx.shared.both_plugins).unwrap_or(network.running);
+        // For any other plugin `configure-ovs.sh` removes `br-ex`, without which OVN-Kubernetes does not start.
+        if plugin == NetworkPlugin::Ovn && prepared.is_some_and(|found| found != plugin) {
+            cx.shared.ledger().boots_without_bridge.push(node.to_owned());
             return Host::Stranded;
         }
-        if network.running == NetworkPlugin::Ovn && is_held_by_policy(cx, node) {
+        if plugin == NetworkPlugin::Ovn && is_held_by_policy(cx, node) {
             return Host::Stranded;
         }
-        let was = cx.shared.plugins.insert(node.to_owned(), network.running);
+        self.connect(cx, node, plugin)
+    }
+
+    /// Starts a plugin on a host that has booted.
+    fn connect(&mut self, cx: &mut Cx<'_>, node: &str, plugin: NetworkPlugin) -> Host {
+        let was = cx.shared.plugins.insert(node.to_owned(), plugin);
         cx.shared.stranded.remove(node);
-        if was.is_some_and(|was| was != network.running) && cx.shared.board.strands_pods(node) {
+        if was.is_some_and(|was| was != plugin) && cx.shared.board.strands_pods(node) {
             cx.shared.stranded.insert(node.to_owned());
         }
         Host::Starting { ready_at: cx.in_seconds(self.rng.range(20..50)) }

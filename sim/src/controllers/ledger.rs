@@ -93,6 +93,8 @@ pub struct Accepted {
 pub struct Ledger {
     /// Every reboot, in order.
     pub reboots: Vec<Reboot>,
+    /// Nodes that booted without `br-ex` while OVN-Kubernetes was the only plugin.
+    pub boots_without_bridge: Vec<String>,
     /// Every change of the number of nodes that a pool updates at once.
     pub disruptions: Vec<Disruption>,
     /// Every deleted machine.

@@ -97,6 +97,8 @@ struct Shared {
     hosts: BTreeMap<String, Host>,
     /// The plugin that the pods of each node talk over since its last boot.
     plugins: BTreeMap<String, NetworkPlugin>,
+    /// Whether OpenShift SDN and OVN-Kubernetes are both deployed and connected, as in a live migration.
+    both_plugins: bool,
     /// Nodes whose pods are scripted to find no network until their next boot.
     stranded: BTreeSet<String>,
     /// What the nodes' systemd was told.
@@ -157,7 +159,8 @@ impl Cx<'_> {
             return true;
         }
         let running = Network::read(self.store).running;
-        !self.shared.stranded.contains(node) && self.shared.plugins.get(node).is_none_or(|plugin| *plugin == running)
+        !self.shared.stranded.contains(node)
+            && self.shared.plugins.get(node).is_none_or(|plugin| self.shared.both_plugins || *plugin == running)
     }
 
     fn in_seconds(&self, seconds: u64) -> DateTime<Utc> {
@@ -271,6 +274,7 @@ impl Controllers {
             board,
             hosts,
             plugins,
+            both_plugins: false,
             stranded: BTreeSet::new(),
             units,
             ledger,

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::config;
-use super::json::{name, namespace, text};
+use super::json::{annotate, annotation, label, name, namespace, put, text};
 use super::nodes::address_of;
 use super::overlays::lay;
-use super::shape::NetworkPlugin;
+use super::shape::{NetworkPlugin, Platform};
 use crate::store::resources::{EGRESSFIREWALLS, EGRESSIPS, EGRESSNETWORKPOLICIES, HOSTSUBNETS, NAMESPACES, NETNAMESPACES, NODES};
 use crate::store::{ApiError, Preconditions, Resource, Store};
 
@@ -23,17 +23,15 @@ const OVN_MULTICAST: &str = "k8s.ovn.org/multicast-enabled";
 const ASSIGNABLE: &str = "k8s.ovn.org/egress-assignable";
 /// Where nodes take egress IPs from, on OpenShift SDN.
 const RANGE: &str = "10.0.0.0/16";
-
-/// What a namespace has.
-#[derive(Clone, Default)]
-struct Egress {
-    ips: Value,
-    rules: Value,
-    multicast: bool,
-}
+/// On a node: the ranges that its HostSubnet had before the migration.
+const SAVED_RANGES: &str = "networkoperator.openshift.io/sdn-to-ovn-migration";
+/// On a node in a cloud: the subnet of its interface.
+const CLOUD_RANGE: &str = "cloud.network.openshift.io/egress-ipconfig";
+/// The first minor release that finds a node's range off the clouds, and converts HostSubnets that have a range but no address.
+const READS_RANGES_SINCE: u64 = 16;
 
 /// Gives some namespaces something of each, in the kinds of the plugin that connects the cluster.
-pub(super) fn install(store: &Store, plugin: NetworkPlugin) -> Result<(), ApiError> {
+pub(super) fn install(store: &Store, plugin: NetworkPlugin, platform: Platform) -> Result<(), ApiError> {
     let allow = |host: &str| json!({ "type": "Allow", "to": { "dnsName": host } });
     let deny = json!({ "type": "Deny", "to": { "cidrSelector": "0.0.0.0/0" } });
     let all = [
@@ -41,30 +39,118 @@ pub(super) fn install(store: &Store, plugin: NetworkPlugin) -> Result<(), ApiErr
         ("mail", json!(["10.0.200.3"]), json!([allow("smtp.example.com"), allow("imap.example.com"), deny]), false),
         ("ticker", Value::Null, Value::Null, true),
     ];
-    for (name, ips, rules, multicast) in all {
+    for (name, ips, rules, has_multicast) in all {
         store.create(&NAMESPACES, config::namespace(name).object)?;
-        write(store, plugin, name, &Egress { ips, rules, multicast })?;
+        let objects = [
+            (!ips.is_null()).then(|| addresses(plugin, name, &ips)),
+            (!rules.is_null()).then(|| firewall(plugin, name, &rules)),
+            has_multicast.then(|| multicast(plugin, name)),
+        ];
+        if plugin != NetworkPlugin::Kuryr {
+            objects.iter().flatten().try_for_each(|object| lay(store, object))?;
+        }
     }
     // By name workers come last; a compact cluster has none.
     let nodes: Vec<Arc<Value>> = store.list(&NODES).into_iter().rev().take(2).collect();
-    share_among(store, plugin, &nodes)
+    for node in &nodes {
+        if is_cloud(platform) {
+            let interfaces = json!([{ "interface": "eth0", "ifaddr": { "ipv4": RANGE }, "capacity": { "ipv4": 14 } }]);
+            store.modify(&NODES, None, name(node), |n| annotate(n, CLOUD_RANGE, &interfaces.to_string()))?;
+        }
+        match plugin {
+            NetworkPlugin::Sdn => lay(store, &host_subnet(node, &json!([RANGE])))?,
+            NetworkPlugin::Ovn => make_assignable(store, name(node), &Value::Null)?,
+            NetworkPlugin::Kuryr => {}
+        }
+    }
+    assign(store)
 }
 
-/// Makes of what the old plugin has what the new one needs, unless that is switched off.
-pub(crate) fn carry_over(store: &Store, was: NetworkPlugin, to: NetworkPlugin, features: &Value) -> Result<(), ApiError> {
-    let nodes = nodes(store, was);
-    for (namespace, mut egress) in read(store, was) {
-        // Without a node that has one, the operator takes it that there are none.
-        if features["egressIP"] == false || nodes.is_empty() {
-            egress.ips = Value::Null;
-        }
-        if features["egressFirewall"] == false {
-            egress.rules = Value::Null;
-        }
-        egress.multicast &= features["multicast"] != false;
-        write(store, to, &namespace, &egress)?;
+/// One pass of the network operator over the egress objects. It stops at the first error, and is repeated while the migration lasts.
+pub(crate) struct Conversion<'a> {
+    pub(crate) store: &'a Store,
+    /// `spec.migration.features`.
+    pub(crate) features: &'a Value,
+    pub(crate) minor: u64,
+    pub(crate) platform: Platform,
+}
+
+impl Conversion<'_> {
+    /// The objects to convert; none if the feature is switched off.
+    fn list(&self, feature: &str, kind: &Resource) -> Vec<Arc<Value>> {
+        let mut all = self.store.list(kind);
+        all.retain(|object| self.features[feature] != false && object["metadata"]["annotations"][LOST].is_null());
+        all
     }
-    if features["egressIP"] == false { Ok(()) } else { share_among(store, to, &nodes) }
+
+    /// Of several policies in a namespace, the last one wins.
+    fn firewalls(&self, from: &Resource, to: NetworkPlugin) -> Result<(), ApiError> {
+        let all = self.list("egressFirewall", from);
+        let last: BTreeMap<_, _> = all.iter().map(|object| (namespace(object), &object["spec"]["egress"])).collect();
+        last.into_iter().try_for_each(|(within, rules)| lay(self.store, &firewall(to, within, rules)))
+    }
+
+    /// To OVN-Kubernetes. Egress IPs are moved, not copied: NetNamespaces and HostSubnets are emptied.
+    pub(crate) fn forward(&self) -> Result<(), ApiError> {
+        let store = self.store;
+        self.firewalls(&EGRESSNETWORKPOLICIES, NetworkPlugin::Ovn)?;
+        for object in self.list("multicast", &NETNAMESPACES).iter().filter(|o| annotation(o, SDN_MULTICAST) == "true") {
+            lay(store, &multicast(NetworkPlugin::Ovn, name(object)))?;
+        }
+        let mut hosts = self.list("egressIP", &HOSTSUBNETS);
+        hosts.retain(|host| has_any(host, "egressIPs") || (self.minor >= READS_RANGES_SINCE && has_any(host, "egressCIDRs")));
+        if hosts.is_empty() {
+            return Ok(());
+        }
+        let empty = |object: &mut Value| {
+            put(object, "egressIPs", Value::Null);
+            put(object, "egressCIDRs", Value::Null);
+        };
+        for host in &hosts {
+            make_assignable(store, name(host), &host["egressCIDRs"])?;
+            store.modify(&HOSTSUBNETS, None, name(host), empty)?;
+        }
+        for object in self.list("egressIP", &NETNAMESPACES).iter().filter(|o| has_any(o, "egressIPs")) {
+            lay(store, &addresses(NetworkPlugin::Ovn, name(object), &object["egressIPs"]))?;
+            store.modify(&NETNAMESPACES, None, name(object), empty)?;
+        }
+        Ok(())
+    }
+
+    /// To OpenShift SDN. Only firewalls can be converted before it runs and has created its NetNamespaces and HostSubnets.
+    pub(crate) fn back(&self, sdn_runs: bool) -> Result<(), ApiError> {
+        let store = self.store;
+        self.firewalls(&EGRESSFIREWALLS, NetworkPlugin::Sdn)?;
+        if !sdn_runs {
+            return Ok(());
+        }
+        for object in self.list("multicast", &NAMESPACES).iter().filter(|o| annotation(o, OVN_MULTICAST) == "true") {
+            lay(store, &multicast(NetworkPlugin::Sdn, name(object)))?;
+            store.modify(&NAMESPACES, None, name(object), |n| {
+                put(&mut n["metadata"]["annotations"], OVN_MULTICAST, Value::Null);
+            })?;
+        }
+        for object in self.list("egressIP", &EGRESSIPS) {
+            let selected = text(&object, "/spec/namespaceSelector/matchLabels/kubernetes.io~1metadata.name");
+            if !store.has_namespace(selected) {
+                return Err(ApiError::bad_request(format!("EgressIP {} selects no namespace by name", name(&object))));
+            }
+            lay(store, &addresses(NetworkPlugin::Sdn, selected, &object["spec"]["egressIPs"]))?;
+        }
+        let nodes = self.list("egressIP", &NODES);
+        let mut hosts = nodes.iter().filter(|node| label(node, ASSIGNABLE).is_some());
+        let converted = hosts.try_for_each(|node| lay(store, &host_subnet(node, &self.ranges(node)?)));
+        assign(store).and(converted)
+    }
+
+    /// The ranges that a node may take egress IPs from.
+    fn ranges(&self, node: &Value) -> Result<Value, ApiError> {
+        let read = |key, at| serde_json::from_str::<Value>(annotation(node, key)).ok()?.pointer(at).cloned();
+        read(SAVED_RANGES, "/EgressCIDRs")
+            .or_else(|| read(CLOUD_RANGE, "/0/ifaddr/ipv4").map(|range| json!([range])))
+            .or_else(|| (is_cloud(self.platform) || self.minor >= READS_RANGES_SINCE).then(|| json!([RANGE])))
+            .ok_or_else(|| ApiError::bad_request(format!("node {} has no annotation {CLOUD_RANGE}", name(node))))
+    }
 }
 
 /// Takes away what a plugin has, as with the definitions of its kinds.
@@ -83,95 +169,62 @@ pub(crate) fn forget(store: &Store, plugin: NetworkPlugin) -> Result<(), ApiErro
     Ok(())
 }
 
-fn read(store: &Store, plugin: NetworkPlugin) -> BTreeMap<String, Egress> {
-    let mut all: BTreeMap<String, Egress> = BTreeMap::new();
-    let list = |kind: &Resource| store.list(kind).into_iter().filter(|object| object["metadata"]["annotations"][LOST].is_null());
-    match plugin {
-        NetworkPlugin::Sdn => {
-            for object in list(&NETNAMESPACES) {
-                let of = all.entry(name(&object).to_owned()).or_default();
-                of.ips = object["egressIPs"].clone();
-                of.multicast = object["metadata"]["annotations"][SDN_MULTICAST] == "true";
-            }
-            for object in list(&EGRESSNETWORKPOLICIES) {
-                all.entry(namespace(&object).to_owned()).or_default().rules = object["spec"]["egress"].clone();
-            }
-        }
-        NetworkPlugin::Ovn => {
-            for object in list(&EGRESSIPS) {
-                let selected = text(&object, "/spec/namespaceSelector/matchLabels/kubernetes.io~1metadata.name").to_owned();
-                all.entry(selected).or_default().ips = object["spec"]["egressIPs"].clone();
-            }
-            for object in list(&EGRESSFIREWALLS) {
-                all.entry(namespace(&object).to_owned()).or_default().rules = object["spec"]["egress"].clone();
-            }
-            for object in list(&NAMESPACES).filter(|object| object["metadata"]["annotations"][OVN_MULTICAST] == "true") {
-                all.entry(name(&object).to_owned()).or_default().multicast = true;
-            }
-        }
-        NetworkPlugin::Kuryr => {}
+fn is_cloud(platform: Platform) -> bool {
+    matches!(platform, Platform::Aws | Platform::Azure | Platform::Gcp | Platform::OpenStack)
+}
+
+fn has_any(object: &Value, key: &str) -> bool {
+    object[key].as_array().is_some_and(|list| !list.is_empty())
+}
+
+fn firewall(plugin: NetworkPlugin, namespace: &str, rules: &Value) -> Value {
+    let resource = if plugin == NetworkPlugin::Sdn { &EGRESSNETWORKPOLICIES } else { &EGRESSFIREWALLS };
+    json!({ "apiVersion": format!("{}/{}", resource.group, resource.version), "kind": resource.kind,
+        "metadata": { "name": "default", "namespace": namespace }, "spec": { "egress": rules } })
+}
+
+fn addresses(plugin: NetworkPlugin, namespace: &str, ips: &Value) -> Value {
+    if plugin == NetworkPlugin::Sdn {
+        return json!({ "apiVersion": "network.openshift.io/v1", "kind": "NetNamespace", "metadata": { "name": namespace },
+            "netname": namespace, "egressIPs": ips });
     }
-    all
+    json!({ "apiVersion": "k8s.ovn.org/v1", "kind": "EgressIP", "metadata": { "name": format!("egressip-{namespace}") },
+        "spec": { "egressIPs": ips, "namespaceSelector": { "matchLabels": { "kubernetes.io/metadata.name": namespace } } } })
 }
 
-fn write(store: &Store, plugin: NetworkPlugin, namespace: &str, egress: &Egress) -> Result<(), ApiError> {
-    let Egress { ips, rules, multicast } = egress;
-    let firewall = |version: &str, kind: &str| {
-        json!({ "apiVersion": version, "kind": kind, "metadata": { "name": "default", "namespace": namespace },
-            "spec": { "egress": rules } })
-    };
-    let mut objects = vec![];
-    match plugin {
-        NetworkPlugin::Sdn => {
-            let annotations = if *multicast { json!({ SDN_MULTICAST: "true" }) } else { json!({}) };
-            objects.push(json!({ "apiVersion": "network.openshift.io/v1", "kind": "NetNamespace",
-                "metadata": { "name": namespace, "annotations": annotations }, "netname": namespace, "egressIPs": ips }));
-            objects.extend((!rules.is_null()).then(|| firewall("network.openshift.io/v1", "EgressNetworkPolicy")));
-        }
-        NetworkPlugin::Ovn => {
-            let selector = json!({ "matchLabels": { "kubernetes.io/metadata.name": namespace } });
-            let of_namespace = json!({ "apiVersion": "k8s.ovn.org/v1", "kind": "EgressIP",
-                "metadata": { "name": format!("egressip-{namespace}") }, "spec": { "egressIPs": ips, "namespaceSelector": selector } });
-            objects.extend((!ips.is_null()).then_some(of_namespace));
-            objects.extend((!rules.is_null()).then(|| firewall("k8s.ovn.org/v1", "EgressFirewall")));
-            objects.extend(multicast.then(|| {
-                json!({ "apiVersion": "v1", "kind": "Namespace",
-                    "metadata": { "name": namespace, "annotations": { OVN_MULTICAST: "true" } } })
-            }));
-        }
-        NetworkPlugin::Kuryr => {}
+fn multicast(plugin: NetworkPlugin, namespace: &str) -> Value {
+    if plugin == NetworkPlugin::Sdn {
+        return json!({ "apiVersion": "network.openshift.io/v1", "kind": "NetNamespace",
+            "metadata": { "name": namespace, "annotations": { SDN_MULTICAST: "true" } }, "netname": namespace });
     }
-    objects.iter().try_for_each(|object| lay(store, object))
+    json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": namespace, "annotations": { OVN_MULTICAST: "true" } } })
 }
 
-/// The nodes that have egress IPs, or may have them.
-fn nodes(store: &Store, plugin: NetworkPlugin) -> Vec<Arc<Value>> {
-    let has = |node: &Value| match plugin {
-        NetworkPlugin::Sdn => store.get(&HOSTSUBNETS, None, name(node)).is_some_and(|host| !host["egressIPs"].is_null()),
-        NetworkPlugin::Ovn => !node["metadata"]["labels"][ASSIGNABLE].is_null(),
-        NetworkPlugin::Kuryr => false,
+fn host_subnet(node: &Value, ranges: &Value) -> Value {
+    json!({ "apiVersion": "network.openshift.io/v1", "kind": "HostSubnet", "metadata": { "name": name(node) },
+        "host": name(node), "hostIP": address_of(node), "egressCIDRs": ranges })
+}
+
+/// Lets a node host egress IPs of OVN-Kubernetes, and saves the ranges that it had for the way back.
+fn make_assignable(store: &Store, node: &str, ranges: &Value) -> Result<(), ApiError> {
+    let change = |n: &mut Value| {
+        n["metadata"]["labels"][ASSIGNABLE] = json!("");
+        if !ranges.is_null() && annotation(n, SAVED_RANGES).is_empty() {
+            annotate(n, SAVED_RANGES, &json!({ "EgressCIDRs": ranges }).to_string());
+        }
     };
-    store.list(&NODES).into_iter().filter(|node| has(node)).collect()
+    store.modify(&NODES, None, node, change).map(drop)
 }
 
-/// Lets nodes have the egress IPs, each its share.
-fn share_among(store: &Store, plugin: NetworkPlugin, nodes: &[Arc<Value>]) -> Result<(), ApiError> {
-    let ips = |of: &Arc<Value>| of["egressIPs"].as_array().cloned().unwrap_or_default();
-    let ips: Vec<Value> = store.list(&NETNAMESPACES).iter().flat_map(ips).collect();
-    for (position, node) in nodes.iter().enumerate() {
-        let host = name(node);
-        let object = match plugin {
-            NetworkPlugin::Sdn => {
-                let own: Vec<&Value> = ips.iter().skip(position).step_by(nodes.len()).collect();
-                json!({ "apiVersion": "network.openshift.io/v1", "kind": "HostSubnet", "metadata": { "name": host },
-                    "host": host, "hostIP": address_of(node), "egressCIDRs": [RANGE], "egressIPs": own })
-            }
-            NetworkPlugin::Ovn => {
-                json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": host, "labels": { ASSIGNABLE: "" } } })
-            }
-            NetworkPlugin::Kuryr => return Ok(()),
-        };
-        lay(store, &object)?;
+/// Spreads the egress IPs over the hosts that have a range, as the controller of OpenShift SDN does.
+fn assign(store: &Store) -> Result<(), ApiError> {
+    let namespaces = store.list(&NETNAMESPACES);
+    let ips = namespaces.iter().filter_map(|object| object["egressIPs"].as_array()).flatten();
+    let mut hosts = store.list(&HOSTSUBNETS);
+    hosts.retain(|host| has_any(host, "egressCIDRs"));
+    for (position, host) in hosts.iter().rev().enumerate() {
+        let own = ips.clone().skip(position).step_by(hosts.len()).cloned().collect();
+        store.modify(&HOSTSUBNETS, None, name(host), |h| h["egressIPs"] = own)?;
     }
     Ok(())
 }

@@ -13,6 +13,15 @@ pub(crate) fn text<'a>(object: &'a Value, at: &str) -> &'a str {
     found.and_then(Value::as_str).unwrap_or_default()
 }
 
+/// Sets a field; null removes it.
+pub(crate) fn put(object: &mut Value, key: &str, value: Value) {
+    if !value.is_null() {
+        object[key] = value;
+    } else if let Some(fields) = object.as_object_mut() {
+        fields.remove(key);
+    }
+}
+
 /// The object's name.
 pub(crate) fn name(object: &Value) -> &str {
     text(object, "/metadata/name")

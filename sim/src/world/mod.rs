@@ -138,7 +138,7 @@ pub(crate) fn populate(store: &Store, shape: &ClusterShape, graph: &UpdateGraph)
         return copied.lay_over(store);
     }
     if shape.egress {
-        egress::install(store, shape.network)?;
+        egress::install(store, shape.network, shape.platform)?;
     }
     virtual_machines::install(store, shape)?;
     databases::install(store, shape)

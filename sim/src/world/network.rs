@@ -6,15 +6,37 @@ use super::config::namespace;
 use super::shape::NetworkPlugin;
 use super::{Draft, Plan};
 use crate::store::Store;
-use crate::store::resources::{NETWORKS_CONFIG, NETWORKS_OPERATOR};
+use crate::store::resources::{CONFIGMAPS, NETWORKS_CONFIG, NETWORKS_OPERATOR};
 use crate::world::json::text;
 
 /// The name of both objects.
 pub(crate) const CLUSTER: &str = "cluster";
+/// On `network.config`: a change of `networkType` is a live migration.
+pub(crate) const LIVE_ANNOTATION: &str = "network.openshift.io/network-type-migration";
+/// The condition of `network.config` that is true during a live migration.
+pub(crate) const IN_PROGRESS: &str = "NetworkTypeMigrationInProgress";
+/// The ConfigMap in which the network operator keeps the hosts' MTU.
+pub(crate) const PROBED_MTU: (&str, &str) = ("openshift-network-operator", "mtu");
+
+/// Bytes of each packet that a plugin's overlay takes.
+pub(crate) fn overhead(plugin: NetworkPlugin) -> u64 {
+    match plugin {
+        NetworkPlugin::Ovn => 100,
+        NetworkPlugin::Sdn => 50,
+        NetworkPlugin::Kuryr => 0,
+    }
+}
+
+/// The hosts' MTU in a cluster that was installed with this plugin.
+pub(crate) fn default_host_mtu(plugin: NetworkPlugin) -> u64 {
+    if plugin == NetworkPlugin::Kuryr { 1450 } else { 9001 }
+}
 
 pub(super) fn drafts(plan: &Plan<'_>) -> Vec<Draft> {
     let plugin = plan.shape.network;
-    let mut all = vec![config(plugin), operator(plugin)];
+    let probed = json!({ "metadata": { "namespace": PROBED_MTU.0, "name": PROBED_MTU.1 },
+        "data": { "mtu": default_host_mtu(plugin).to_string() } });
+    let mut all = vec![config(plugin), operator(plugin), Draft::new(CONFIGMAPS, probed)];
     if plugin != NetworkPlugin::default() {
         all.push(namespace(plugin.daemon_set().0));
     }
@@ -25,13 +47,7 @@ fn config(plugin: NetworkPlugin) -> Draft {
     let ranges = json!([{ "cidr": "10.128.0.0/14", "hostPrefix": 23 }]);
     let spec = json!({ "clusterNetwork": ranges, "serviceNetwork": ["172.30.0.0/16"], "networkType": plugin.name(),
         "externalIP": { "policy": {} } });
-    // The overlay of OVN-Kubernetes takes 100 bytes of each packet, that of OpenShift SDN 50.
-    let mtu = match plugin {
-        NetworkPlugin::Ovn => 8901,
-        NetworkPlugin::Sdn => 8951,
-        // Kuryr takes what Neutron says of the networks.
-        NetworkPlugin::Kuryr => 1450,
-    };
+    let mtu = default_host_mtu(plugin) - overhead(plugin);
     let status = json!({ "clusterNetwork": ranges, "serviceNetwork": ["172.30.0.0/16"], "networkType": plugin.name(),
         "clusterNetworkMTU": mtu });
     Draft::new(NETWORKS_CONFIG, json!({ "metadata": { "name": CLUSTER }, "spec": spec, "status": status }))
@@ -60,6 +76,22 @@ fn operator(plugin: NetworkPlugin) -> Draft {
 pub(crate) struct Network {
     pub(crate) running: NetworkPlugin,
     pub(crate) prepared: Option<NetworkPlugin>,
+    routable_mtu: Option<u64>,
+}
+
+/// What the machine-config operator renders into every pool for the network.
+#[derive(Clone, Copy)]
+pub(crate) struct HostNetwork {
+    /// The argument of `configure-ovs.sh`.
+    pub(crate) plugin: NetworkPlugin,
+    /// The MTU of routes to pods, during a migration that needs one.
+    pub(crate) routable_mtu: Option<u64>,
+}
+
+impl From<NetworkPlugin> for HostNetwork {
+    fn from(plugin: NetworkPlugin) -> Self {
+        Self { plugin, routable_mtu: None }
+    }
 }
 
 impl Network {
@@ -67,11 +99,14 @@ impl Network {
     pub(crate) fn read(store: &Store) -> Self {
         let config = store.get(&NETWORKS_CONFIG, None, CLUSTER);
         let named = |at: &str| config.as_deref().and_then(|c: &Value| NetworkPlugin::named(text(c, at)));
-        Self { running: named("/status/networkType").unwrap_or_default(), prepared: named("/status/migration/networkType") }
+        Self {
+            running: named("/status/networkType").unwrap_or_default(),
+            prepared: named("/status/migration/networkType"),
+            routable_mtu: config.as_deref().and_then(|c| c["status"]["migration"]["mtu"]["network"]["to"].as_u64()),
+        }
     }
 
-    /// What `configure-ovs.sh` is told on every node.
-    pub(crate) fn rendered(&self) -> NetworkPlugin {
-        self.prepared.unwrap_or(self.running)
+    pub(crate) fn rendered(&self) -> HostNetwork {
+        HostNetwork { plugin: self.prepared.unwrap_or(self.running), routable_mtu: self.routable_mtu }
     }
 }

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::graph::Release;
 use super::json::{Said, name, selects, set_condition, text};
+use super::network::HostNetwork;
 use super::nodes::mco;
 use super::shape::{ARBITER, NetworkPlugin, PoolShape};
 use super::{Draft, Plan};
@@ -17,6 +18,8 @@ pub(crate) const CERTIFICATES_SINCE: u64 = 14;
 pub(crate) const REQUIRED: &str = "operator.machineconfiguration.openshift.io/required-for-upgrade";
 /// The program that makes the host's bridges for a network plugin.
 const CONFIGURE_OVS: &str = "/usr/local/bin/configure-ovs.sh";
+/// The unit that lowers the MTU of routes during a migration.
+const MTU_UNIT: &str = "mtu-migration.service";
 /// The annotation that tells the release a rendered config was made from.
 pub(crate) const RELEASE: &str = "machineconfiguration.openshift.io/release-image-version";
 
@@ -27,7 +30,7 @@ pub(super) fn drafts(plan: &mut Plan<'_>) -> Vec<Draft> {
     let master = PoolShape::new("master", plan.shape.control_plane);
     for pool in std::iter::once(&master).chain(&plan.shape.pools) {
         let object = pool_object(plan, pool, &sources);
-        let rendered = rendered_object(&object, &sources, &plan.release, plan.shape.network);
+        let rendered = rendered_object(&object, &sources, &plan.release, plan.shape.network.into());
         all.push(Draft::new(MACHINECONFIGPOOLS, object));
         all.push(Draft::new(MACHINECONFIGS, rendered).owned_by(&MACHINECONFIGPOOLS, "", &pool.name));
     }
@@ -37,7 +40,7 @@ pub(super) fn drafts(plan: &mut Plan<'_>) -> Vec<Draft> {
 /// The config that a pool's nodes run when the simulation starts.
 pub(super) fn initial_rendered(plan: &Plan<'_>, pool: &str) -> String {
     let sources: Vec<Value> = roles(plan).iter().flat_map(|role| sources(role)).collect();
-    rendered_name(pool, &selected(&selector(pool), sources.iter()), &plan.release, plan.shape.network)
+    rendered_name(pool, &selected(&selector(pool), sources.iter()), &plan.release, plan.shape.network.into())
 }
 
 fn roles(plan: &Plan<'_>) -> Vec<String> {
@@ -87,11 +90,14 @@ pub(crate) fn selected<'a>(selector: &Value, all: impl Iterator<Item = &'a Value
 }
 
 /// The name of what a pool renders: a digest over its sources and the release's own templates.
-pub(crate) fn rendered_name(pool: &str, sources: &[&Value], release: &Release, plugin: NetworkPlugin) -> String {
+pub(crate) fn rendered_name(pool: &str, sources: &[&Value], release: &Release, network: HostNetwork) -> String {
     let mut hasher = blake3::Hasher::new();
     hasher.update(release.version.as_bytes());
-    if plugin != NetworkPlugin::default() {
-        hasher.update(plugin.name().as_bytes());
+    if network.plugin != NetworkPlugin::default() {
+        hasher.update(network.plugin.name().as_bytes());
+    }
+    if let Some(mtu) = network.routable_mtu {
+        hasher.update(&mtu.to_le_bytes());
     }
     for source in sources {
         hasher.update(name(source).as_bytes()).update(source["spec"].to_string().as_bytes());
@@ -104,14 +110,14 @@ pub(crate) fn rendered_object<'a>(
     pool: &Value,
     all: impl IntoIterator<Item = &'a Value>,
     release: &Release,
-    plugin: NetworkPlugin,
+    network: HostNetwork,
 ) -> Value {
     let sources = selected(&pool["spec"]["machineConfigSelector"], all.into_iter());
     let files: Vec<&Value> =
         sources.iter().filter_map(|mc| mc.pointer("/spec/config/storage/files")?.as_array()).flatten().collect();
     json!({
         "metadata": {
-            "name": rendered_name(name(pool), &sources, release, plugin),
+            "name": rendered_name(name(pool), &sources, release, network),
             "annotations": {
                 mco("generated-by-controller-version"): controller_version(release),
                 RELEASE: release.version,
@@ -119,8 +125,7 @@ pub(crate) fn rendered_object<'a>(
         },
         "spec": {
             "config": { "ignition": { "version": "3.4.0" }, "storage": { "files": files },
-                "systemd": { "units": [{ "name": "ovs-configuration.service", "enabled": true,
-                    "contents": ovs_configuration(plugin) }] } },
+                "systemd": { "units": units(network) } },
             "kernelArguments": [], "kernelType": "default", "osImageURL": release.image(),
         },
     })
@@ -129,6 +134,20 @@ pub(crate) fn rendered_object<'a>(
 /// The version of a release's machine-config controller: a commit.
 pub(crate) fn controller_version(release: &Release) -> String {
     blake3::hash(release.version.as_bytes()).to_hex()[..40].to_owned()
+}
+
+fn units(network: HostNetwork) -> Vec<Value> {
+    let unit = |name: &str, contents: String| json!({ "name": name, "enabled": true, "contents": contents });
+    let mut all = vec![unit("ovs-configuration.service", ovs_configuration(network.plugin))];
+    all.extend(network.routable_mtu.map(|mtu| {
+        unit(MTU_UNIT, format!("[Service]\nEnvironment=CNI_TARGET_MTU={mtu}\nExecStart=/usr/local/bin/mtu-migration.sh\n"))
+    }));
+    all
+}
+
+/// Whether a rendered config lowers the MTU of routes.
+pub(crate) fn has_routable_mtu(rendered: &Value) -> bool {
+    rendered["spec"]["config"]["systemd"]["units"].as_array().into_iter().flatten().any(|unit| unit["name"] == MTU_UNIT)
 }
 
 /// The unit that makes the host's bridges before the kubelet starts.
@@ -158,7 +177,7 @@ pub(crate) fn configuration(rendered: &Value, sources: &[&Value]) -> Value {
 fn pool_object(plan: &Plan<'_>, shape: &PoolShape, sources: &[Value]) -> Value {
     let pool = shape.name.as_str();
     let chosen = selected(&selector(pool), sources.iter());
-    let rendered = rendered_name(pool, &chosen, &plan.release, plan.shape.network);
+    let rendered = rendered_name(pool, &chosen, &plan.release, plan.shape.network.into());
     let mut labels = json!({ format!("pools.operator.machineconfiguration.openshift.io/{pool}"): "" });
     let is_arbiter = pool == ARBITER && plan.shape.has_arbiter();
     if matches!(pool, "master" | "worker") || is_arbiter {

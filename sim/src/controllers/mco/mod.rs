@@ -151,7 +151,7 @@ impl Mco {
     /// Notices pools whose sources or templates changed.
     fn plan_renders(&mut self, cx: &Cx<'_>, pools: &[Arc<Value>], release: &Release) {
         let configs = cx.store.list(&MACHINECONFIGS);
-        let plugin = Network::read(cx.store).rendered();
+        let network = Network::read(cx.store).rendered();
         for pool in pools {
             let sources = selected(&pool["spec"]["machineConfigSelector"], configs.iter().map(|mc| &**mc));
             let Some(state) = self.pools.get_mut(name(pool)) else { continue };
@@ -160,7 +160,7 @@ impl Mco {
                 state.render_at = None;
                 continue;
             }
-            let wanted = rendered_name(name(pool), &sources, release, plugin);
+            let wanted = rendered_name(name(pool), &sources, release, network);
             if wanted == text(pool, "/spec/configuration/name") {
                 state.render_at = None;
             } else if state.render_at.is_none() {
@@ -171,14 +171,14 @@ impl Mco {
 
     /// Renders: also for paused pools, whose nodes then wait.
     fn render_due(&mut self, cx: &Cx<'_>, pools: &[Arc<Value>], release: &Release) {
-        let plugin = Network::read(cx.store).rendered();
+        let network = Network::read(cx.store).rendered();
         for pool in pools {
             let Some(state) = self.pools.get_mut(name(pool)) else { continue };
             if state.render_at.take_if(|at| *at <= cx.now).is_none() {
                 continue;
             }
             let configs = cx.store.list(&MACHINECONFIGS);
-            let mut rendered = rendered_object(pool, configs.iter().map(|mc| &**mc), release, plugin);
+            let mut rendered = rendered_object(pool, configs.iter().map(|mc| &**mc), release, network);
             rendered["metadata"]["ownerReferences"] = json!([{
                 "apiVersion": "machineconfiguration.openshift.io/v1", "kind": "MachineConfigPool", "name": name(pool),
                 "uid": pool["metadata"]["uid"], "controller": true, "blockOwnerDeletion": true }]);

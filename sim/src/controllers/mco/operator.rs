@@ -49,7 +49,8 @@ pub(super) fn report(cx: &Cx<'_>, release: &Release, rolling: &mut Rolling) -> O
     let overdue = obstacle.as_ref().map(|_| rolling.since(&release.version, cx.now) + patience);
     let upgradeable = upgradeable(cx, &pools, ordinal(&parse(if complete { &release.version } else { &running })));
     let degraded = obstacle.as_ref().filter(|obstacle| obstacle.is_final || overdue.is_some_and(|at| at <= cx.now));
-    let degraded = degraded.map_or_else(Said::no, |obstacle| obstacle.degraded(&release.version));
+    let degraded = degraded.map(|obstacle| obstacle.degraded(&release.version));
+    let degraded = degraded.or_else(|| failed_resync(cx, &pools, release)).unwrap_or_else(Said::no);
     let scripted = cx.shared.board.degraded(MACHINE_CONFIG);
     let objection = cx.shared.shape.not_upgradeable.iter().any(|o| o.operator == MACHINE_CONFIG);
     cx.modify(&CLUSTEROPERATORS, None, MACHINE_CONFIG, |o| {
@@ -70,6 +71,13 @@ pub(super) fn report(cx: &Cx<'_>, release: &Release, rolling: &mut Rolling) -> O
         }
     });
     overdue.filter(|at| *at > cx.now)
+}
+
+/// A required pool that is paused with a config pending degrades the operator outside of updates, too.
+fn failed_resync(cx: &Cx<'_>, pools: &[&Value], release: &Release) -> Option<Said> {
+    let pending = pools.iter().filter(|pool| pool["spec"]["paused"] == true && !condition_is(pool, "Updated", "True"));
+    let Obstacle { message, .. } = pending.filter_map(|pool| obstacle(cx, pool, release)).find(|obstacle| obstacle.is_final)?;
+    Some(Said::new("True", "RequiredPoolsFailed", format!("Failed to resync {} because: {message}", release.version)))
 }
 
 /// Why the operator is not done with a release.

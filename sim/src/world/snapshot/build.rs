@@ -23,7 +23,7 @@ use crate::world::{CLUSTER_AGE, Draft, Plan, image_mode, overlays, pools};
 impl Snapshot {
     /// Nodes, machines and workloads, in place of generated ones.
     pub(in crate::world) fn drafts(&self, plan: &mut Plan<'_>) -> Vec<Draft> {
-        let mut all = self.new_namespaces();
+        let mut all = self.new_namespaces(plan.shape.network);
         all.extend(self.machine_drafts());
         all.extend(self.node_drafts(plan));
         all.extend(image_mode::drafts(plan));
@@ -65,11 +65,10 @@ impl Snapshot {
         [CLUSTERVERSIONS, MACHINECONFIGPOOLS].iter().try_for_each(|resource| observe(store, resource))
     }
 
-    fn new_namespaces(&self) -> Vec<Draft> {
-        let platform: BTreeSet<String> =
-            namespaces(NetworkPlugin::default()).iter().map(|draft| name(&draft.object).to_owned()).collect();
+    fn new_namespaces(&self, plugin: NetworkPlugin) -> Vec<Draft> {
+        let platform: BTreeSet<String> = namespaces(plugin).iter().map(|draft| name(&draft.object).to_owned()).collect();
         let used: BTreeSet<&str> = self.objects.iter().map(json::namespace).filter(|ns| !ns.is_empty()).collect();
-        used.into_iter().filter(|ns| !platform.contains(*ns)).map(namespace).collect()
+        used.into_iter().filter(|ns| !platform.contains(*ns) && *ns != plugin.daemon_set().0).map(namespace).collect()
     }
 
     fn machine_drafts(&self) -> Vec<Draft> {

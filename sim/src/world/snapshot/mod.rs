@@ -23,6 +23,7 @@ use super::json::{name, namespace, selects, text};
 use super::shape::{AddOns, AdminGate, ClusterShape, Objection, PoolShape, Timing};
 use super::signers::{SIGNERS, TO_KUBELET};
 use super::windows::is_windows;
+use crate::shape::NetworkPlugin;
 
 /// A snapshot of a cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -240,12 +241,19 @@ impl Snapshot {
             not_upgradeable: self.objections(),
             overrides: false,
             add_ons: AddOns { image_mode: self.image_mode(), ..AddOns::default() },
+            network: self.network(),
             timing: Timing::default(),
             graph: self.graph.clone(),
             version,
             copied: Some(Arc::new(self)),
             ..ClusterShape::default()
         }
+    }
+
+    /// The plugin, as far as its DaemonSet shows it. Kuryr would need its cloud, which no snapshot has.
+    fn network(&self) -> NetworkPlugin {
+        let is_sdn = |set: &Value| (text(set, "/metadata/namespace"), name(set)) == NetworkPlugin::Sdn.daemon_set();
+        if self.of("DaemonSet").any(is_sdn) { NetworkPlugin::Sdn } else { NetworkPlugin::Ovn }
     }
 
     /// Pools whose image is built on the cluster.

@@ -78,7 +78,8 @@ impl Snapshot {
             let configs = store.list(&MACHINECONFIGS);
             let target = text(&object, "/spec/configuration/name");
             let plugin = configs.iter().find(|config| name(config) == target).and_then(|config| prepared_for(config));
-            let old = rendered_object(&object, configs.iter().map(|config| &**config), &release, plugin.unwrap_or_default());
+            let old =
+                rendered_object(&object, configs.iter().map(|config| &**config), &release, plugin.unwrap_or_default().into());
             let config = name(&old).to_owned();
             store.create(&MACHINECONFIGS, old)?;
             for node in nodes.get(&pool).into_iter().flatten() {

@@ -3,25 +3,69 @@
 //! Seen to fail with: a unit that reboots whatever boot it finds; a config rendered for the running plugin alone; an API that answers
 //! without most of etcd.
 
+mod egress;
+mod live;
+mod rollback;
+mod settings;
+#[path = "../world_support/mod.rs"]
 mod world_support;
 
 use bytes::Bytes;
 use chrono::TimeDelta;
-use http::Request;
+use http::{Method, Request};
 use http_body_util::Full;
 use serde_json::{Value, json};
-use windlass_sim::shape::NetworkPlugin;
+use windlass_sim::shape::{NetworkPlugin, PoolShape};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{
     CLUSTEROPERATORS, DAEMONSETS, EGRESSFIREWALLS, EGRESSIPS, EGRESSNETWORKPOLICIES, HOSTSUBNETS, MACHINECONFIGS, NAMESPACES,
-    NETNAMESPACES, NETWORKS_CONFIG, PODS,
+    NETNAMESPACES, NETWORKS_CONFIG, NETWORKS_OPERATOR, PODS,
 };
 use windlass_sim::{ClusterShape, Sim};
-use world_support::{condition, get, node, pass, patch, pool, rolled_out, says, start, until};
+use world_support::{condition, get, node, pass, patch, pool, rolled_out, says, send, start, until};
 
 const OPERATOR: &str = "/apis/operator.openshift.io/v1/networks/cluster";
 const CONFIG: &str = "/apis/config.openshift.io/v1/networks/cluster";
 const OVN: &str = "OVNKubernetes";
+const SDN: &str = "OpenShiftSDN";
+
+/// Three control-plane nodes and two workers, with egress objects.
+fn small(network: NetworkPlugin, version: &str) -> ClusterShape {
+    let pools = vec![PoolShape::new("worker", 2)];
+    ClusterShape { network, pools, egress: true, health_check_minutes: None, ..ClusterShape::default() }.with_version(version)
+}
+
+/// Sets or clears `spec.migration`, and gives the operator a minute.
+async fn set_migration(sim: &Sim, target: Option<&str>) {
+    patch(sim, OPERATOR, json!({ "spec": { "migration": target.map(|target| json!({ "networkType": target })) } })).await;
+    pass(sim, 1).await;
+}
+
+async fn set_type(sim: &Sim, plugin: &str) {
+    patch(sim, CONFIG, json!({ "spec": { "networkType": plugin } })).await;
+    pass(sim, 1).await;
+}
+
+async fn configure(sim: &Sim, plugin: &str, settings: Value) {
+    let key = if plugin == OVN { "ovnKubernetesConfig" } else { "openshiftSDNConfig" };
+    patch(sim, OPERATOR, json!({ "spec": { "defaultNetwork": { key: settings } } })).await;
+    pass(sim, 1).await;
+}
+
+async fn delete_namespace(sim: &Sim, plugin: NetworkPlugin) {
+    send(sim, Method::DELETE, &format!("/api/v1/namespaces/{}", plugin.daemon_set().0), None).await;
+    pass(sim, 30).await;
+}
+
+/// Both objects must give this reason for `Degraded`; an empty one means healthy.
+#[track_caller]
+fn assert_degraded(sim: &Sim, expected: &str, part: &str) {
+    for object in [get(sim, &CLUSTEROPERATORS, None, "network"), get(sim, &NETWORKS_OPERATOR, None, "cluster")] {
+        let (status, reason, message) = condition(&object, "Degraded");
+        assert_eq!(if status == "True" { &reason } else { "" }, expected, "{part}: {message}");
+        assert!(message.contains(part), "{part}: {message}");
+    }
+}
 
 fn sdn() -> Sim {
     // A health check would replace nodes that take long to boot.

@@ -124,6 +124,11 @@ impl Conversion<'_> {
         if !sdn_runs {
             return Ok(());
         }
+        for node in store.list(&NODES).iter().filter(|node| store.get(&HOSTSUBNETS, None, name(node)).is_none()) {
+            let mut host = host_subnet(node, &Value::Null);
+            put(&mut host, "egressCIDRs", Value::Null);
+            store.create(&HOSTSUBNETS, host)?;
+        }
         for object in self.list("multicast", &NAMESPACES).iter().filter(|o| annotation(o, OVN_MULTICAST) == "true") {
             lay(store, &multicast(NetworkPlugin::Sdn, name(object)))?;
             store.modify(&NAMESPACES, None, name(object), |n| {

@@ -33,7 +33,7 @@ async fn each_direction_takes_two_rollouts_and_pods_stay_connected() {
         let sim = start(small(Sdn, version), vec![]);
         let ingress = || get(&sim, &CLUSTEROPERATORS, None, "ingress");
         let before = ingress();
-        for (target, at_switch, at_end, egress, mtu) in [(OVN, 1, 2, [2, 0], 8901), (SDN, 2, 4, [0, 2], 8951)] {
+        for (target, at_switch, at_end, egress, mtu) in [(OVN, 1, 2, [2, 0], 8901), (SDN, 2, 4, [0, 5], 8951)] {
             let rebooted = |times| sim.reboot_counts().values().all(|count| *count == times);
             request(&sim, target).await;
             until(&sim, 60, "the routable MTU", |sim| network(sim)["status"]["migration"]["mtu"]["network"]["to"] == 8901).await;

@@ -102,7 +102,7 @@ async fn from_kuryr_the_only_way_leads_to_ovn_kubernetes() {
     pass(&sim, 10).await;
     let (status, _, message) = condition(&get(&sim, &CLUSTEROPERATORS, None, "network"), "Degraded");
     assert_eq!(status, "True");
-    assert!(message.contains("unsupported migration target network type: OpenShiftSDN"), "{message}");
+    assert!(message.contains("only OVNKubernetes is supported as a target"), "{message}");
 }
 
 #[tokio::test(start_paused = true)]

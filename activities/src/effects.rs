@@ -55,7 +55,7 @@ async fn a_stated_goal_is_reached_once_whatever_reply_is_lost() {
         let check = |server: &Server| assert_eq!(server.writes().len(), writes, "{fault:?}: {:?}", server.writes());
 
         let pausing = server();
-        declared(PausePool { pool: "worker".into() }, &pausing, fault).await;
+        declared(PausePool { pool: "worker".into(), even_required: false }, &pausing, fault).await;
         assert_eq!(pausing.read(POOLS, "worker")["spec"]["paused"], true);
         check(&pausing);
 
@@ -87,8 +87,8 @@ async fn a_goal_that_is_reached_already_writes_nothing() {
     let server = server();
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
-    PausePool { pool: "worker".into() }.run(cx.clone()).await.unwrap();
-    let again = PausePool { pool: "worker".into() }.run(cx.clone()).await.unwrap();
+    PausePool { pool: "worker".into(), even_required: false }.run(cx.clone()).await.unwrap();
+    let again = PausePool { pool: "worker".into(), even_required: false }.run(cx.clone()).await.unwrap();
     assert!(again.already);
     let acknowledged = gate().run(cx.clone()).await.unwrap();
     assert_eq!(acknowledged, GateAcknowledged { key: "ack-4.16-x".to_owned(), already: false });
@@ -103,7 +103,7 @@ async fn a_goal_that_is_reached_already_writes_nothing() {
         format!("PATCH {POOLS}/worker"),
     ];
     assert_eq!(server.writes(), expect);
-    let error = PausePool { pool: "master".into() }.run(cx).await.unwrap_err();
+    let error = PausePool { pool: "master".into(), even_required: false }.run(cx).await.unwrap_err();
     assert_eq!(error.code, "not-pausable");
 }
 

@@ -117,8 +117,11 @@ impl Activity for ListPools {
 /// Keeps a pool's nodes where they are while the control plane moves on.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PausePool {
-    /// Which; never one that the control plane's update includes.
+    /// Which.
     pub pool: PoolName,
+    /// Whether it may be one that the control plane's update includes; never for an update.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub even_required: bool,
 }
 
 /// A pool that is paused.
@@ -150,7 +153,7 @@ impl Activity for PausePool {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoolPaused, ActivityError> {
         let pool: MachineConfigPool = cx.world().must_get(None, self.pool.as_str()).await?;
-        if pool.is_required_for_upgrade() {
+        if pool.is_required_for_upgrade() && !self.even_required {
             let message = format!("pool {} must not be paused: the control plane's update would never finish", self.pool);
             return Err(ActivityError::permanent("not-pausable", message));
         }

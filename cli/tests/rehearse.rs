@@ -104,3 +104,12 @@ fn the_time_grows_with_the_nodes() {
     let (few, many) = (seconds(30), seconds(120));
     assert!(many < 7.0 * few, "30 workers took {few} s, 120 took {many} s");
 }
+
+#[test]
+fn migrations_are_rehearsed_live_and_back() {
+    for line in ["sdn-to-ovn --live", "ovn-to-sdn --live", "ovn-to-sdn --mtu 1300 --vxlan-port 4790 --reboot-interval 3m"] {
+        let args: Vec<&str> = ["rehearse"].into_iter().chain(line.split(' ')).collect();
+        let said = Place::new().windlass(&args);
+        assert!(said.code == 0 && said.out.contains("Verified: network migrated"), "{line}: {}", said.whole());
+    }
+}

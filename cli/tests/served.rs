@@ -236,15 +236,17 @@ fn without_a_terminal_a_start_needs_consent() {
     assert!(!place.journal().join("log").exists(), "no run may be created");
 }
 
-/// Catches: the way back prepares nodes while OVN-Kubernetes still needs their bridge.
 #[test]
-fn the_way_back_to_openshift_sdn_is_refused() {
-    let place = Place::new();
-    let sim = Served::start(&place, &[]);
-    for command in ["plan", "start", "preflight", "rehearse", "adopt-procedure"] {
-        let said = place.windlass(&["--kubeconfig", &sim.kubeconfig(), command, "ovn-to-sdn"]);
-        assert_eq!(said.code, 2, "{}", said.whole());
-        assert!(said.err.contains("br-ex"), "{}", said.err);
+fn the_plan_of_a_migration_compares_both_ways_and_recommends_one() {
+    for (version, expect) in
+        [("4.16.21", "live, which the vendor prefers: add --live"), ("4.14.30", "offline, because live is blocked")]
+    {
+        let place = Place::new();
+        let sim = Served::start(&place, &["--network", "OpenShiftSDN", "--version", version]);
+        let said = place.windlass(&["--kubeconfig", &sim.kubeconfig(), "plan", "sdn-to-ovn"]);
+        for part in [expect, "min (this plan)", "no outage", "advises against automating", "gate etcd-backup"] {
+            assert!(said.code == 0 && said.out.contains(part), "{part}: {}", said.whole());
+        }
     }
 }
 

@@ -1,18 +1,28 @@
 //! Migrations from one network plugin to another, as all their tests have them.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use futures::FutureExt as _;
 use serde_json::{Value, json};
+use windlass_engine::control::What;
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::kuryr::KuryrShape;
 use windlass_sim::shape::{NetworkPlugin, Platform};
-use windlass_sim::store::resources::{DAEMONSETS, MACHINEHEALTHCHECKS, NAMESPACES, NETWORKS_CONFIG, NETWORKS_OPERATOR, PODS};
-use windlass_sim::{ClusterShape, Sim};
+use windlass_sim::store::resources::{
+    DAEMONSETS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, NAMESPACES, NETWORKS_CONFIG, NETWORKS_OPERATOR, PODS,
+};
+use windlass_sim::{ClusterShape, Scenario, Sim};
 
-use crate::proof::{Around, Proof};
+use crate::proof::{Around, Proof, on_paused_time};
 use crate::seeds::soaking;
 use crate::stage::{Ending, Stage};
+
+/// Where the cluster's network is served.
+pub const CONFIG: &str = "/apis/config.openshift.io/v1/networks/cluster";
+
+/// Where the network operator's configuration is served.
+pub const OPERATOR: &str = "/apis/operator.openshift.io/v1/networks/cluster";
 
 /// Five nodes on OpenShift SDN, to be migrated to OVN-Kubernetes.
 ///
@@ -23,7 +33,7 @@ pub fn to_ovn() -> Proof {
     Proof {
         workflow: "sdn-to-ovn",
         input: json!({"settings": {"mtu": 8800}, "features": {"multicast": false}}),
-        approvals: ["prepare-nodes", "switch-network"].map(str::to_owned).to_vec(),
+        approvals: ["etcd-backup", "prepare-nodes", "switch-network"].map(str::to_owned).to_vec(),
         shape: shape.with_nodes("3+2").expect("a shape"),
         around: Around { after: |stage| async { migrated(stage) }.boxed_local(), effect: lasting, ..Around::default() },
     }
@@ -55,10 +65,24 @@ pub fn from_kuryr() -> Proof {
     Proof {
         workflow: "kuryr-to-ovn",
         input: json!({"cloud": "openstack"}),
-        approvals: ["prepare-nodes", "switch-network", "clean-up-kuryr"].map(str::to_owned).to_vec(),
+        approvals: ["etcd-backup", "prepare-nodes", "switch-network", "clean-up-kuryr"].map(str::to_owned).to_vec(),
         shape: shape.with_nodes("3+2").expect("a shape"),
         around: Around { after: |stage| async { off_kuryr(stage) }.boxed_local(), effect, since, ..Around::default() },
     }
+}
+
+/// [`to_ovn`] or [`to_sdn`] as a live migration.
+#[must_use]
+pub fn live(mut proof: Proof) -> Proof {
+    proof.input = json!({"live": true});
+    proof.approvals = ["etcd-backup", "start-live-migration"].map(str::to_owned).to_vec();
+    proof.around.after = if proof.workflow == "sdn-to-ovn" {
+        proof.input["settings"] = json!({"geneve_port": 6082});
+        |stage| async { runs_on(&stage.sim, NetworkPlugin::Ovn) }.boxed_local()
+    } else {
+        |stage| async { runs_on(&stage.sim, NetworkPlugin::Sdn) }.boxed_local()
+    };
+    proof
 }
 
 /// The same with hosts that are told over ssh.
@@ -105,17 +129,9 @@ pub fn migrated(stage: &Stage) {
 /// # Panics
 /// If it is not.
 pub fn migrated_to_ovn(sim: &Sim) {
-    let store = sim.store();
-    each_rebooted(sim, 2, "prepared, switched");
-    let config = store.get(&NETWORKS_CONFIG, None, "cluster").expect("it is there");
-    assert_eq!(config["status"]["networkType"], "OVNKubernetes");
-    assert!(config["status"]["migration"].is_null(), "{config}");
-    let operator = store.get(&NETWORKS_OPERATOR, None, "cluster").expect("it is there");
-    assert!(operator["spec"]["migration"].is_null() && operator["spec"]["defaultNetwork"]["openshiftSDNConfig"].is_null());
+    runs_on(sim, NetworkPlugin::Ovn);
+    let operator = sim.store().get(&NETWORKS_OPERATOR, None, "cluster").expect("it is there");
     assert_eq!(operator["spec"]["defaultNetwork"]["ovnKubernetesConfig"]["mtu"], 8800);
-    assert!(store.get(&NAMESPACES, None, "openshift-sdn").is_none());
-    assert!(store.get(&DAEMONSETS, Some("openshift-ovn-kubernetes"), "ovnkube-node").is_some());
-    assert!(sim.ledger().machine_deletions.is_empty());
 }
 
 /// The cluster of [`to_sdn`] is as it must be at the end.
@@ -123,16 +139,85 @@ pub fn migrated_to_ovn(sim: &Sim) {
 /// # Panics
 /// If it is not.
 pub fn migrated_to_sdn(sim: &Sim) {
+    runs_on(sim, NetworkPlugin::Sdn);
+}
+
+/// The cluster has come to one plugin with two reboots of each node, and nothing is left of the other or of the migration.
+fn runs_on(sim: &Sim, plugin: NetworkPlugin) {
+    let sdn = ("OpenShiftSDN", "openshiftSDNConfig", "openshift-sdn", "sdn");
+    let ovn = ("OVNKubernetes", "ovnKubernetesConfig", "openshift-ovn-kubernetes", "ovnkube-node");
+    let ((name, _, namespace, daemons), (_, old_settings, old_namespace, _)) =
+        if plugin == NetworkPlugin::Sdn { (sdn, ovn) } else { (ovn, sdn) };
     let store = sim.store();
-    each_rebooted(sim, 2, "prepared, switched");
+    each_rebooted(sim, 2, "migrated");
     let config = store.get(&NETWORKS_CONFIG, None, "cluster").expect("it is there");
-    assert_eq!(config["status"]["networkType"], "OpenShiftSDN");
+    assert_eq!(config["status"]["networkType"], name);
     assert!(config["status"]["migration"].is_null(), "{config}");
+    assert!(config["metadata"]["annotations"]["network.openshift.io/network-type-migration"].is_null(), "{config}");
     let operator = store.get(&NETWORKS_OPERATOR, None, "cluster").expect("it is there");
-    assert!(operator["spec"]["migration"].is_null() && operator["spec"]["defaultNetwork"]["ovnKubernetesConfig"].is_null());
-    assert!(store.get(&NAMESPACES, None, "openshift-ovn-kubernetes").is_none());
-    assert!(store.get(&DAEMONSETS, Some("openshift-sdn"), "sdn").is_some());
+    assert!(operator["spec"]["migration"].is_null() && operator["spec"]["defaultNetwork"][old_settings].is_null(), "{operator}");
+    assert!(store.get(&NAMESPACES, None, old_namespace).is_none());
+    assert!(store.get(&DAEMONSETS, Some(namespace), daemons).is_some());
+    assert!(store.list(&MACHINECONFIGPOOLS).iter().all(|pool| pool["spec"]["paused"] != true));
     assert!(sim.ledger().machine_deletions.is_empty());
+}
+
+/// A stage for the proof's workflow and cluster.
+pub fn stage_of(proof: &Proof) -> Stage {
+    Stage::new(proof.workflow, proof.shape.clone(), Scenario::default())
+}
+
+/// Applies a merge patch as a person would with `oc patch`.
+///
+/// # Panics
+/// If the cluster refuses it.
+pub async fn patch_by_hand(stage: &Stage, path: &str, patch: Value) {
+    let request = http::Request::patch(path).header("content-type", "application/merge-patch+json");
+    let request = request.body(patch.to_string().into_bytes()).expect("a request");
+    kube::Client::new(stage.sim.service(), "default").request_text(request).await.expect("the patch is accepted");
+}
+
+/// Pauses or unpauses a pool by hand.
+pub async fn pause_by_hand(stage: &Stage, pool: &str, paused: bool) {
+    let path = format!("/apis/machineconfiguration.openshift.io/v1/machineconfigpools/{pool}");
+    patch_by_hand(stage, &path, json!({"spec": {"paused": paused}})).await;
+}
+
+/// Cancels the run at each of its appends, leaves the cluster alone for `minutes`, and has another run adopt what is under way by then.
+///
+/// # Panics
+/// If the cluster does not end as after an undisturbed run.
+pub fn adopt_after_every_cancel(proof: &Proof, minutes: u64) {
+    let mut adopted = 0;
+    for append in 1.. {
+        let is_last = on_paused_time(async {
+            let stage = stage_of(proof);
+            stage.start(&proof.input, &proof.approvals, Some(append), None).await.expect("the stage works");
+            if stage.ending() == Ending::Completed {
+                return true;
+            }
+            stage.tell(What::Cancel).expect("the journal works").expect("an open run");
+            stage.resume(None).await.expect("the stage works");
+            stage.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
+            owed_if_begun(&stage, &format!("cancelled at append {append}"));
+            let is_request = |effect: &String| effect.contains("networkType");
+            if stage.effects().iter().any(is_request) && stage.state().is_some_and(|run| !run.held.is_empty()) {
+                let stage = stage.next_run(proof.workflow);
+                let input = json!({"adopt": true, "live": proof.input["live"] == true});
+                let approvals = [proof.approvals.clone(), vec!["adopt".to_owned()]].concat();
+                stage.start(&input, &approvals, None, None).await.expect("the stage works");
+                assert_eq!(stage.ending(), Ending::Completed, "cancelled at append {append}: {}", stage.last_failure());
+                owed_if_begun(&stage, &format!("adopted after append {append}"));
+                (proof.around.after)(&stage).await;
+                adopted += 1;
+            }
+            false
+        });
+        if is_last {
+            break;
+        }
+    }
+    assert!(adopted > 5, "only {adopted} runs were cancelled in the middle");
 }
 
 fn off_kuryr(stage: &Stage) {

@@ -14,8 +14,8 @@ use windlass_activities::{Cluster, Settings};
 use windlass_engine::control::{Refusal, Request, What, record_offline, record_offline_with};
 use windlass_engine::journal::{Journal, MemoryJournal};
 use windlass_engine::{
-    AttemptHook, Clock, Event, Json, OpenRun, Progress, Record, Registry, RunId, Timestamp, Until, Update, Worker, WorkerError,
-    WorkerHandle, WorkerOptions,
+    Activity, ActivityContext, ActivityError, Attempt, AttemptHook, Clock, CommandId, Event, Json, OpenRun, Progress, Record,
+    Registry, RunId, Timestamp, Until, Update, Worker, WorkerError, WorkerHandle, WorkerOptions,
 };
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::kube_ovn::Backend;
@@ -325,6 +325,18 @@ impl Stage {
     /// What a plan says against it.
     pub async fn blockers(&self, input: &Value) -> anyhow::Result<Vec<String>> {
         Ok(self.plan(input).await?.blockers)
+    }
+
+    /// Makes one attempt of an activity outside of any run, and hands on its lines of progress.
+    pub async fn run_alone<A: Activity<World = Cluster>>(
+        &self,
+        activity: A,
+        progress: impl Fn(String) + Send + Sync + 'static,
+    ) -> Result<A::Output, ActivityError> {
+        let client = kube::Client::new(self.sim.service(), "default");
+        let cluster = Cluster::from_client(client, self.settings()).await.expect("the cluster answers");
+        let attempt = Attempt { run: self.run, command: CommandId(0), number: 1 };
+        activity.run(ActivityContext::new(Arc::new(cluster), attempt, self.clock.clone(), Arc::new(progress))).await
     }
 
     /// The plan of a run with this input.

@@ -174,7 +174,7 @@ fn the_run_goes_on_from_each_point_at_which_the_hand_stopped() {
             let stage = stage();
             by_hand(&stage, stop).await;
             let before = told(&stage);
-            let approvals = ["adopt", "switch-network"].map(str::to_owned);
+            let approvals = ["adopt", "etcd-backup", "switch-network"].map(str::to_owned);
             stage.start(&input(), &approvals, None, None).await.expect("the stage works");
             assert_eq!(stage.ending(), Ending::Completed, "{stop:?}: {}", stage.last_failure());
             assert_eq!((writes(&stage).as_slice(), told(&stage) - before), (expected, left), "{stop:?}");
@@ -222,7 +222,7 @@ fn who_goes_on_by_hand_meanwhile_is_seen_and_asked_about() {
     on_paused_time(async {
         let stage = stage();
         by_hand(&stage, Stop::Prepared).await;
-        stage.start(&input(), &["switch-network".to_owned()], None, None).await.expect("the stage works");
+        stage.start(&input(), &["etcd-backup", "switch-network"].map(str::to_owned), None, None).await.expect("the stage works");
         assert_eq!(stage.ending(), Ending::AtGates(vec!["adopt".to_owned()]));
         set(&stage, false, &["spec", "networkType"], &json!("OVNKubernetes"));
         pass(&stage, 3).await;
@@ -283,7 +283,7 @@ fn proof(before: for<'a> fn(&'a Stage) -> futures::future::LocalBoxFuture<'a, ()
     Proof {
         workflow: "sdn-to-ovn",
         input: input(),
-        approvals: ["adopt", "switch-network"].map(str::to_owned).to_vec(),
+        approvals: ["adopt", "etcd-backup", "switch-network"].map(str::to_owned).to_vec(),
         shape: shape(),
         around: Around {
             before,

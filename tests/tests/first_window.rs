@@ -54,7 +54,7 @@ fn a_run_that_starts_on_friday_changes_nothing_before_sunday() {
     assert_eq!(early_writes("cluster-update", &cluster, &pools, ClusterShape::default()), none);
     let network = json!({"windows": windows()});
     let sdn = ClusterShape { network: NetworkPlugin::Sdn, ..ClusterShape::default() };
-    assert_eq!(early_writes("sdn-to-ovn", &network, &["prepare-nodes", "switch-network"], sdn), none);
+    assert_eq!(early_writes("sdn-to-ovn", &network, &["etcd-backup", "prepare-nodes", "switch-network"], sdn), none);
 }
 
 fn opened_at(history: &[Record], wanted: &str) -> Option<DateTime<Utc>> {

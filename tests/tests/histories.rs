@@ -77,3 +77,19 @@ async fn every_recorded_history_replays() {
         }
     }
 }
+
+/// The migrations have other steps today; a run that was open at any of the old ones is still continued.
+#[tokio::test(start_paused = true)]
+async fn migrations_replay_wherever_they_were_left() {
+    let registry = registry().await;
+    let migrations =
+        corpus().into_iter().filter(|dir| dir.file_name().is_some_and(|name| name.to_string_lossy().contains("ovn")));
+    for dir in migrations {
+        let reader = JournalReader::open(&dir).unwrap();
+        let history: Vec<Record> = reader.records_of(reader.runs().runs[0].run).map(Result::unwrap).collect();
+        for length in 1..history.len() {
+            let step = replay(history[..length].to_vec(), &registry);
+            assert!(step.is_ok(), "{} after {length} events: {:?}", dir.display(), step.err());
+        }
+    }
+}

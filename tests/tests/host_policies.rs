@@ -9,7 +9,7 @@ use windlass_sim::store::resources::{NODENETWORKCONFIGURATIONPOLICIES as POLICIE
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Around, Ending, Proof, Stage, crash_at_every_append, lose_every_reply, on_paused_time};
 
-const GATES: [&str; 3] = ["delete-host-policies", "prepare-nodes", "switch-network"];
+const GATES: [&str; 4] = ["delete-host-policies", "etcd-backup", "prepare-nodes", "switch-network"];
 
 fn policy(name: &str, interface: &str, kind: &str) -> Value {
     json!({"apiVersion": "nmstate.io/v1", "kind": "NodeNetworkConfigurationPolicy", "metadata": {"name": name, "labels": {"team": "net"}},

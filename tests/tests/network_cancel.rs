@@ -27,7 +27,7 @@ fn stage() -> Stage {
 }
 
 async fn start(stage: &Stage, crash_after: Option<u64>) {
-    let approvals = ["prepare-nodes", "switch-network"].map(str::to_owned);
+    let approvals = ["etcd-backup", "prepare-nodes", "switch-network"].map(str::to_owned);
     stage.start(&json!({}), &approvals, crash_after, None).await.expect("the stage works");
 }
 

@@ -10,13 +10,15 @@ use std::time::Duration;
 
 use chrono::{Datelike as _, TimeDelta, Timelike as _, Weekday};
 use serde_json::{Value, json};
+use windlass_activities::network::NetworkPlugin;
+use windlass_activities::network::operator::AwaitNetworkOperator;
 use windlass_engine::control::What;
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, CommandId};
 use windlass_sim::Scenario;
 use windlass_sim::scenario::{When, WorldFault};
-use windlass_sim::store::resources::NETWORKS_OPERATOR;
-use windlass_tests::migration::{by_ssh, migrated, owed_if_begun, to_ovn};
+use windlass_sim::store::resources::{CLUSTEROPERATORS, NETWORKS_OPERATOR};
+use windlass_tests::migration::{by_ssh, each_rebooted, live, migrated, owed_if_begun, stage_of, to_ovn, to_sdn};
 use windlass_tests::{
     Ending, Proof, Stage, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply,
     on_paused_time, repeat_every_activity,
@@ -215,4 +217,74 @@ fn a_node_that_may_reboot_again_does_so_once_whatever_append_the_worker_dies_at(
     for append in first.expect("pods are looked at")..appends {
         run(Some(append));
     }
+}
+
+#[test]
+fn nodes_reboot_as_often_as_the_plan_says_on_small_and_large_clusters() {
+    for nodes in ["3+6", "3+60"] {
+        for mut proof in [to_ovn(), to_sdn(), live(to_ovn()), live(to_sdn())] {
+            proof.shape = proof.shape.with_nodes(nodes).unwrap();
+            on_paused_time(async {
+                let stage = stage_of(&proof);
+                let what = format!("{} {} on {nodes}", proof.workflow, proof.input);
+                let facts = stage.plan(&proof.input).await.unwrap().facts;
+                let planned =
+                    facts.iter().find_map(|fact| fact.strip_prefix("reboots: ")?.strip_suffix(" per node")?.parse().ok());
+                stage.start(&proof.input, &proof.approvals, None, None).await.unwrap();
+                assert_eq!(stage.ending(), Ending::Completed, "{what}: {}", stage.last_failure());
+                each_rebooted(&stage.sim, planned.unwrap(), &what);
+                (proof.around.after)(&stage).await;
+            });
+        }
+    }
+}
+
+#[test]
+fn hosts_reboot_one_after_the_other_if_an_interval_is_given() {
+    on_paused_time(async {
+        let mut proof = proof();
+        let stage = stage_of(&proof);
+        let outage =
+            async |input: &Value| stage.plan(input).await.unwrap().facts.into_iter().find(|fact| fact.starts_with("outage"));
+        let at_once = outage(&proof.input).await;
+        proof.input["reboot_interval_seconds"] = json!(1200);
+        assert!(outage(&proof.input).await > at_once);
+        stage.start(&proof.input, &proof.approvals, None, None).await.unwrap();
+        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
+        migrated(&stage);
+        let reboots = stage.sim.reboots();
+        assert!(reboots[5..].windows(2).all(|two| two[1].at - two[0].at > TimeDelta::minutes(15)), "{reboots:?}");
+    });
+}
+
+/// upstream: network-operator-degraded
+#[test]
+fn whatever_holds_the_network_operator_up_is_shown_within_a_minute() {
+    let check = |reason: &str, ends: bool, expect: &str| {
+        on_paused_time(async {
+            let stage = stage_of(&proof());
+            stage.sim.clock().sleep(Duration::from_secs(60)).await;
+            let status = if reason.is_empty() { "False" } else { "True" };
+            let degraded = json!([{"type": "Degraded", "status": status, "reason": reason, "message": "the quay is closed"}]);
+            stage
+                .sim
+                .store()
+                .modify(&CLUSTEROPERATORS, None, "network", |found| found["status"]["conditions"] = degraded)
+                .unwrap();
+            let (tell, told) = std::sync::mpsc::channel();
+            let wait = AwaitNetworkOperator { applied: NetworkPlugin::OvnKubernetes, migration: None };
+            let wait = stage.run_alone(wait, move |line| tell.send(line).unwrap());
+            let ended = tokio::time::timeout(Duration::from_secs(60), wait).await.ok();
+            assert_eq!(ended.is_some(), ends, "{reason}");
+            let said = ended.map_or_else(|| told.try_iter().collect(), |ended| ended.unwrap_err().message);
+            assert!(said.contains(expect), "{reason}: {said}");
+        });
+    };
+    for reason in ["InvalidOperatorConfig", "InvalidClusterConfig", "NetworkTypeMigrationFailed"] {
+        check(reason, true, "the quay is closed");
+    }
+    for reason in ["RenderError", "ApplyOperatorConfig"] {
+        check(reason, false, "the quay is closed");
+    }
+    check("", false, "logs deployment/network-operator");
 }

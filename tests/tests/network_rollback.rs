@@ -1,13 +1,19 @@
-//! The way back from OVN-Kubernetes to OpenShift SDN, through crashes, repeats, failures and lost replies: each node reboots once to be
-//! prepared, and once to take the old plugin.
-//!
-//! Seen to fail with the boot neither looked at before a host is told nor named in what it is told.
+//! The offline way back from OVN-Kubernetes to OpenShift SDN: each node reboots once after the switch, and once when its pool is unpaused.
 
 use std::time::Duration;
 
-use windlass_tests::migration::{owed_if_begun, to_sdn};
+use serde_json::json;
+use windlass_activities::network::NetworkPlugin;
+use windlass_activities::network::operator::PrepareMigration;
+use windlass_activities::network::settings::{Features, OvnSettings};
+use windlass_sim::store::resources::NETWORKS_OPERATOR;
+use windlass_tests::migration::{
+    OPERATOR, adopt_after_every_cancel, each_rebooted, migrated_to_sdn, owed_if_begun, patch_by_hand, pause_by_hand, stage_of,
+    to_sdn,
+};
 use windlass_tests::{
-    crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply, repeat_every_activity,
+    Ending, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply, on_paused_time,
+    repeat_every_activity,
 };
 
 #[test]
@@ -40,4 +46,97 @@ fn it_survives_the_failure_of_every_activity() {
 #[test]
 fn it_survives_the_loss_of_every_reply() {
     lose_every_reply(&to_sdn());
+}
+
+/// upstream: sdn-config-removes-bridges
+/// upstream: paused-master-degrades
+#[test]
+fn pools_are_paused_from_before_the_request_until_every_node_has_rebooted() {
+    on_paused_time(async {
+        let stage = stage_of(&to_sdn());
+        let input = json!({"settings": {"mtu": 1300, "vxlan_port": 4790}});
+        stage.start(&input, &[], None, None).await.unwrap();
+        for gate in ["etcd-backup", "switch-network"] {
+            assert_eq!((stage.ending(), stage.effects()), (Ending::AtGates(vec![gate.to_owned()]), Vec::new()));
+            stage.approve(gate).await.unwrap();
+        }
+        assert_eq!(stage.ending(), Ending::AtGates(vec!["prepare-nodes".to_owned()]), "{}", stage.last_failure());
+        each_rebooted(&stage.sim, 1, "switched");
+        stage.approve("prepare-nodes").await.unwrap();
+        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
+        migrated_to_sdn(&stage.sim);
+
+        let order = [
+            r#""paused":true"#,
+            r#""migration":{"#,
+            "/spec/networkType",
+            "systemd-run",
+            r#""paused":false"#,
+            r#""migration":null"#,
+        ];
+        let mut seen: Vec<_> =
+            stage.effects().iter().filter_map(|effect| order.into_iter().find(|part| effect.contains(part))).collect();
+        seen.dedup();
+        assert_eq!(seen, order);
+        let operator = stage.sim.store().get(&NETWORKS_OPERATOR, None, "cluster").unwrap();
+        let settings = &operator["spec"]["defaultNetwork"]["openshiftSDNConfig"];
+        assert_eq!((&settings["mtu"], &settings["vxlanPort"]), (&json!(1300), &json!(4790)));
+    });
+}
+
+/// This is where an open run of an earlier build would do harm.
+#[test]
+fn the_request_is_refused_while_a_pool_is_not_paused() {
+    on_paused_time(async {
+        let stage = stage_of(&to_sdn());
+        pause_by_hand(&stage, "master", true).await;
+        let request =
+            PrepareMigration { to: NetworkPlugin::OpenShiftSdn, features: Features::default(), settings: OvnSettings::default() };
+        let error = stage.run_alone(request, |_| {}).await.unwrap_err();
+        assert!(error.message.starts_with("pool worker is not paused"), "{error}");
+        assert_eq!(stage.effects().len(), 1);
+    });
+}
+
+#[test]
+fn a_cancelled_run_is_adopted_wherever_it_was() {
+    adopt_after_every_cancel(&to_sdn(), 45);
+}
+
+/// The first node of each pool has lost its network, and only the switch brings it back.
+#[test]
+fn a_rollback_that_was_requested_without_the_pause_is_adopted_once_the_pools_are_paused() {
+    on_paused_time(async {
+        let mut proof = to_sdn();
+        proof.shape.health_check_minutes = None;
+        proof.approvals.push("adopt".to_owned());
+        let stage = stage_of(&proof);
+        patch_by_hand(&stage, OPERATOR, json!({"spec": {"migration": {"networkType": "OpenShiftSDN"}}})).await;
+        stage.sim.clock().sleep(Duration::from_secs(1800)).await;
+        let input = json!({"adopt": true});
+        let blockers = stage.blockers(&input).await.unwrap();
+        assert!(blockers.len() == 2 && blockers[0].contains("oc patch mcp/master"), "{blockers:?}");
+        for pool in ["master", "worker"] {
+            pause_by_hand(&stage, pool, true).await;
+        }
+        stage.start(&input, &proof.approvals, None, None).await.unwrap();
+        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
+        migrated_to_sdn(&stage.sim);
+    });
+}
+
+#[test]
+fn the_migration_that_led_here_is_ended_first_without_a_reboot() {
+    on_paused_time(async {
+        let proof = to_sdn();
+        let stage = stage_of(&proof);
+        patch_by_hand(&stage, OPERATOR, json!({"spec": {"migration": {"networkType": "OVNKubernetes"}}})).await;
+        stage.sim.clock().sleep(Duration::from_secs(600)).await;
+        assert!(stage.plan(&proof.input).await.unwrap().facts.contains(&"reboots: 2 per node".to_owned()));
+        stage.start(&proof.input, &proof.approvals, None, None).await.unwrap();
+        assert!(stage.question("take-back-migration").contains("No node reboots"));
+        stage.approve("take-back-migration").await.unwrap();
+        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
+        migrated_to_sdn(&stage.sim);
+    });
 }

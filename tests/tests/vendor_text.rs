@@ -39,7 +39,7 @@ fn migrate(judge: impl Fn(&Stage)) {
         let shape =
             ClusterShape { network: shape::NetworkPlugin::Sdn, ..ClusterShape::default() }.with_nodes("3+2").expect("a shape");
         let stage = Stage::new("sdn-to-ovn", shape, Scenario::default());
-        let approvals = ["prepare-nodes", "switch-network"].map(str::to_owned);
+        let approvals = ["etcd-backup", "prepare-nodes", "switch-network"].map(str::to_owned);
         stage.start(&json!({}), &approvals, None, None).await.expect("the stage works");
         assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
         judge(&stage);

@@ -23,6 +23,7 @@ mod retry_or_ask;
 mod temporary_changes;
 mod terms;
 mod update;
+pub mod ways;
 mod window;
 
 use std::sync::Arc;

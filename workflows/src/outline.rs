@@ -4,7 +4,6 @@
 
 use serde::Serialize;
 use windlass_activities::canary::{AwaitWaveHealthy, ChooseWaves, Wave, Waves};
-use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::pool::{AwaitPool, ListPools, PoolState};
 use windlass_activities::release::{Release, ResolvePath, UpdatePath};
 use windlass_activities::target::{ResolveTarget, Target};
@@ -14,6 +13,7 @@ use windlass_engine::{Activity as _, Effect, Timestamp};
 
 use crate::plan::{Plan, PlannedStep};
 use crate::planning::{Findings, is_step, learned, of_adoption, of_central, outage};
+use crate::ways::{self, Way};
 
 /// A plan in short.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
@@ -41,6 +41,9 @@ pub struct Outline {
     /// The nodes that take an update first, by wave.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub canaries: Vec<Canary>,
+    /// The ways to migrate the network, where there is a choice.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ways: Vec<Way>,
     /// What else was resolved, each with a label.
     #[serde(skip)]
     pub facts: Vec<(&'static str, String)>,
@@ -77,6 +80,7 @@ pub fn outline(found: &Findings<'_>, plan: &Plan) -> Outline {
         let of = |wave: Wave| Canary { nodes: wave.nodes.iter().map(|node| node.name.to_string()).collect(), wave: wave.name };
         waves.waves.into_iter().map(of).collect()
     });
+    let ways = ways::compare(found, p50_seconds);
     Outline {
         cluster_name: None,
         from: from.map(Release::title),
@@ -87,12 +91,13 @@ pub fn outline(found: &Findings<'_>, plan: &Plan) -> Outline {
         p90_seconds,
         ends: found.draft.foresight.deeds.last().map(|deed| deed.ends),
         canaries,
-        facts: facts(found, path.as_ref(), target.as_ref()),
+        facts: [facts(found, path.as_ref(), target.as_ref()), ways::in_lines(&ways)].concat(),
+        ways,
         parts: parts(found, &plan.steps),
     }
 }
 
-fn activities<'a>(found: &'a Findings<'_>, name: &'a str) -> impl Iterator<Item = &'a Asked> {
+pub(crate) fn activities<'a>(found: &'a Findings<'_>, name: &'a str) -> impl Iterator<Item = &'a Asked> {
     let all = found.draft.foresight.deeds.iter().filter_map(|deed| match &deed.what {
         Deed::Activity { asked, .. } => Some(asked),
         Deed::Gate { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => None,
@@ -115,8 +120,12 @@ fn work(found: &Findings<'_>) -> (u64, u64) {
 /// control plane's; a migration of the network reboots all.
 fn nodes_rebooted(found: &Findings<'_>) -> usize {
     let of_pools = |pools: &[PoolState]| pools.iter().map(|pool| pool.nodes as usize).sum();
-    if activities(found, AwaitReboots::NAME.as_str()).next().is_some() {
-        return found.draft.migration.as_ref().map_or(0, |migration| of_pools(&migration.pools));
+    if let Some(migration) = &found.draft.migration {
+        return of_pools(&migration.pools);
+    }
+    if let Some(adoption) = &found.draft.adoption {
+        let paused = adoption.rendered.iter().chain(&adoption.unrendered).filter(|pool| pool.waits_for_update());
+        return adoption.left.all().count().max(paused.map(|pool| pool.nodes as usize).sum());
     }
     let updates = activities(found, AwaitControlPlane::NAME.as_str()).next().is_some();
     let mut pools = learned(found, ListPools::NAME.as_str(), |pools: Vec<PoolState>| vec![pools]).pop().unwrap_or_default();
@@ -149,6 +158,7 @@ fn facts(found: &Findings<'_>, path: Option<&UpdatePath>, target: Option<&Target
     let migrated = found.draft.migration.as_ref().map(|migration| migration.pools.clone());
     let listed = || learned(found, ListPools::NAME.as_str(), |pools: Vec<PoolState>| vec![pools]).pop();
     facts.extend(migrated.or_else(listed).iter().flatten().map(|pool| ("pools", of_pool(pool))));
+    facts.extend(ways::reboots_per_node(found).map(|times| ("reboots", format!("{times} per node"))));
     facts.extend(outage(found).map(|(p50, p90)| {
         let (p50, p90) = (p50.div_ceil(60), p90.div_ceil(60));
         let text = format!(

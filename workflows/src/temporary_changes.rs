@@ -29,6 +29,8 @@ pub(crate) struct TemporaryChanges {
     pools: BTreeSet<PoolName>,
     /// Those of them that someone else had paused before the run.
     found_paused: BTreeSet<PoolName>,
+    /// Whether the pools stay paused and on record when the run ends.
+    keeps_pools: bool,
     health_checks: BTreeSet<HealthCheckName>,
     node_health_checks: BTreeSet<HealthCheckName>,
     waves: BTreeMap<PoolName, Wave>,
@@ -68,7 +70,7 @@ impl TemporaryChanges {
             if found_paused {
                 self.found_paused.insert(pool.name.clone());
             }
-            ctx.run(PausePool { pool: pool.name.clone() }).await?;
+            ctx.run(PausePool { pool: pool.name.clone(), even_required: false }).await?;
         }
         Ok(pools)
     }
@@ -135,6 +137,25 @@ impl TemporaryChanges {
         ctx.run(PauseHealthCheck { name, left_by }).await.map(drop)
     }
 
+    /// Pauses pools, the control plane's too, with this advice on record in place of the command that unpauses them.
+    pub(crate) async fn pause_pools(&mut self, ctx: &WorkflowContext, pools: &[PoolState], advice: &str) -> WorkflowResult<()> {
+        for PoolState { name, paused, .. } in pools {
+            ctx.hold(pool_key(name), format!("pool {name} is paused. {advice}"), paused)?;
+            self.pools.insert(name.clone());
+            if *paused {
+                self.found_paused.insert(name.clone());
+            } else {
+                ctx.run(PausePool { pool: name.clone(), even_required: true }).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Says whether an early end leaves the pools paused, even those that have nothing to roll out yet.
+    pub(crate) fn keep_pools(&mut self, keep: bool) {
+        self.keeps_pools = keep;
+    }
+
     /// Notes that a pool was let go by its own step.
     pub(crate) fn let_go(&mut self, ctx: &WorkflowContext, pool: &PoolName) {
         if self.pools.remove(pool) {
@@ -187,6 +208,9 @@ impl TemporaryChanges {
 
     /// Reverts what can be reverted without rebooting anything. The rest stays on record; what the record does not say is returned.
     async fn give_back(&mut self, ctx: &WorkflowContext) -> WorkflowResult<Vec<String>> {
+        if self.keeps_pools {
+            self.pools.clear();
+        }
         let checks = self.health_checks.len() + self.node_health_checks.len();
         if !self.pools.is_empty() || checks > 0 || !self.waves.is_empty() {
             ctx.status("reverting the temporary changes");

@@ -6,15 +6,23 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use super::egress::EgressObjects;
 use super::settings::{Features, OvnSettings};
 use super::{CLUSTER, NetworkPlugin};
-use crate::cluster::{Cluster, Patch};
-use crate::release::Minor;
+use crate::cluster::{Cluster, Patch, Query};
 use crate::requests::{ASSUMED, patch_line};
-use crate::views::{ClusterNetwork, ClusterOperator, ClusterVersion, Conditions as _, NetworkOperator, view};
+use crate::views::{
+    ClusterNetwork, ClusterOperator, Condition, Conditions as _, MachineConfigPool, NetworkOperator, View as _, view,
+};
 
 /// How soon the network is looked at again.
 const PAUSE: Duration = Duration::from_secs(3);
+
+/// The operator reacts within seconds; after this long its silence is worth a word.
+const SILENCE: Duration = Duration::from_secs(45);
+
+/// Some errors of the operator, those of converting egress objects among them, stand only here.
+pub(super) const OPERATOR_LOG: &str = "oc -n openshift-network-operator logs deployment/network-operator";
 
 /// Tells the network operator where to migrate to, with all settings in one patch: every node is given another machine configuration
 /// once, drained, and rebooted, a pool's at a time.
@@ -60,6 +68,9 @@ impl Activity for PrepareMigration {
     type Output = MigrationWished;
 
     fn summary(&self) -> String {
+        if self.to.is_prepared_after_switch() {
+            return format!("request the migration to {}; the paused pools keep the nodes as they are", self.to);
+        }
         format!("prepare all nodes for {}: each drains and reboots", self.to)
     }
 
@@ -86,8 +97,69 @@ impl Activity for PrepareMigration {
             );
             return Err(ActivityError::permanent("other-migration", message));
         }
+        if self.to.is_prepared_after_switch() {
+            refuse_unpaused_pools(cx.world()).await?;
+        }
         let set: NetworkOperator = cx.world().patch(None, CLUSTER, &Patch::Merge(patch)).await?;
         Ok(MigrationWished { generation: set.metadata.generation.unwrap_or_default(), already: false })
+    }
+}
+
+/// Also stops runs that an earlier build started, which did not pause the pools.
+async fn refuse_unpaused_pools(cluster: &Cluster) -> Result<(), ActivityError> {
+    let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
+    let Some(pool) = pools.iter().find(|pool| pool.status.machine_count > 0 && !pool.spec.paused) else { return Ok(()) };
+    let message = format!(
+        "pool {} is not paused: its nodes would lose the bridge br-ex while OVN-Kubernetes still needs it, so the migration was not \
+         requested; start a new run with `windlass start ovn-to-sdn`",
+        pool.name()
+    );
+    Err(ActivityError::permanent(POOL_NOT_PAUSED, message))
+}
+
+/// The error code with which the way back is refused before anything is sent.
+pub const POOL_NOT_PAUSED: &str = "pool-not-paused";
+
+/// Writes the settings of a plugin that is not in use yet, which changes nothing on the nodes.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ConfigurePlugin {
+    /// The plugin.
+    pub plugin: NetworkPlugin,
+    /// Its settings.
+    pub settings: OvnSettings,
+}
+
+impl ConfigurePlugin {
+    fn patch(&self) -> Value {
+        json!({"spec": {"defaultNetwork": {self.plugin.settings_field(): self.settings.to_config()}}})
+    }
+}
+
+impl Activity for ConfigurePlugin {
+    const NAME: ActivityName = ActivityName::new("configure-network-plugin");
+    const EFFECT: Effect = Effect::Declare;
+    type World = Cluster;
+    type Output = MigrationWished;
+
+    fn summary(&self) -> String {
+        format!("write the settings of {}", self.plugin)
+    }
+
+    fn requests(&self) -> Vec<String> {
+        vec![patch_line::<NetworkOperator>(None, CLUSTER, &Patch::Merge(self.patch()))]
+    }
+
+    fn assumed(&self) -> Option<MigrationWished> {
+        Some(MigrationWished { generation: 0, already: false })
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationWished, ActivityError> {
+        let mut found: WholeOperator = cx.world().must_get(None, CLUSTER).await?;
+        let already = contains(&found.spec, &self.patch()["spec"]);
+        if !already {
+            found = cx.world().patch(None, CLUSTER, &Patch::Merge(self.patch())).await?;
+        }
+        Ok(MigrationWished { generation: found.metadata.generation.unwrap_or_default(), already })
     }
 }
 
@@ -172,31 +244,14 @@ impl Activity for EndMigration {
             return Ok(MigrationEnded { was: None });
         }
         if was != self.applied.name() {
-            let version: ClusterVersion = cx.world().must_get(None, "version").await?;
-            if let Some(why) = egress_ips_lost(self.applied, &version) {
+            let (own, moved) = EgressObjects::read_both(cx.world(), self.applied, &was).await?;
+            if let Some(why) = own.egress_ips_lost(&moved) {
                 return Err(ActivityError::permanent("egress-ips-lost", why));
             }
         }
         cx.world().patch::<NetworkOperator>(None, CLUSTER, &Self::patch()).await?;
         Ok(MigrationEnded { was: Some(was) })
     }
-}
-
-/// The first minor release whose network operator converts egress IPs after the switch, not as soon as a migration is asked for.
-const CONVERTS_LATE: Minor = Minor::new(4, 16);
-
-/// Why a migration from OpenShift SDN must not be taken back before the switch: up to 4.15 the operator has moved the egress IPs into objects
-/// of the new plugin by then, and deletes these with the migration.
-pub(super) fn egress_ips_lost(applied: NetworkPlugin, version: &ClusterVersion) -> Option<String> {
-    let release = version.status.desired.version.parse::<semver::Version>().ok();
-    let converts_late = release.as_ref().is_some_and(|release| Minor::of(release) >= CONVERTS_LATE);
-    (applied == NetworkPlugin::OpenShiftSdn && !converts_late).then(|| {
-        let at = &version.status.desired.version;
-        format!(
-            "a migration to OVNKubernetes was already requested, and reverting it on {at} would delete every egress IP; \
-             continue it instead: `windlass adopt-procedure sdn-to-ovn`"
-        )
-    })
 }
 
 /// Waits until the network operator has applied a plugin and a migration; its refusal ends the wait at once, in its words.
@@ -235,6 +290,7 @@ impl Activity for AwaitNetworkOperator {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NetworkApplied, ActivityError> {
+        let started = cx.now();
         loop {
             let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
             let (plugin, migration) = (network.status.network_type, network.status.migration.network_type);
@@ -246,11 +302,24 @@ impl Activity for AwaitNetworkOperator {
                 return Ok(NetworkApplied { evidence: seen });
             }
             let operator: ClusterOperator = cx.world().must_get(None, "network").await?;
-            if let Some(refused) = operator.holds("Degraded").filter(|found| found.reason == "InvalidOperatorConfig") {
+            if let Some(refused) = refusal(&operator) {
                 return Err(ActivityError::permanent("refused-by-operator", refused.message.clone()));
             }
-            cx.progress(seen);
+            cx.progress(match operator.holds("Degraded") {
+                Some(found) => format!("!! the network operator is degraded ({}): {}; {seen}", found.reason, found.explanation()),
+                None if cx.now().since(started) >= SILENCE => {
+                    format!("{seen}; the operator gives no reason, see `{OPERATOR_LOG}`")
+                }
+                None => seen,
+            });
             cx.sleep(PAUSE).await;
         }
     }
+}
+
+/// What the operator will not do until a person changes its configuration. It tries again after its other errors, and a run that stopped
+/// for one of them after the switch would prolong the outage.
+pub(super) fn refusal(operator: &ClusterOperator) -> Option<&Condition> {
+    let reasons = ["InvalidOperatorConfig", "InvalidClusterConfig", "NetworkTypeMigrationFailed"];
+    operator.holds("Degraded").filter(|found| reasons.contains(&found.reason.as_str()))
 }

@@ -17,6 +17,20 @@ pub enum NetworkPlugin {
 }
 
 impl NetworkPlugin {
+    /// Whether nodes must not get its machine configuration before the switch: that of OpenShift SDN removes the bridges of OVN-Kubernetes.
+    pub fn is_prepared_after_switch(self) -> bool {
+        self == Self::OpenShiftSdn
+    }
+
+    /// The workflow that leads away from it.
+    pub fn workflow(self) -> &'static str {
+        match self {
+            Self::OpenShiftSdn => "sdn-to-ovn",
+            Self::OvnKubernetes => "ovn-to-sdn",
+            Self::Kuryr => "kuryr-to-ovn",
+        }
+    }
+
     /// Every plugin.
     pub const ALL: [Self; 3] = [Self::OvnKubernetes, Self::OpenShiftSdn, Self::Kuryr];
 

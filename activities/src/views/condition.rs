@@ -77,6 +77,7 @@ macro_rules! conditions {
     )+};
 }
 conditions!(
+    super::ClusterNetwork,
     super::ClusterVersion,
     super::ClusterOperator,
     super::MachineConfigPool,

@@ -157,7 +157,7 @@ async fn the_picture_before_our_own_write_is_not_judged() {
     // The watches are up and know the pool as it was; what comes next reaches them only by the safety check.
     wait_for(&cx, Wait::default(), operators_healthy).await.unwrap();
     server.deafen();
-    crate::pool::PausePool { pool: "worker".into() }.run(cx.clone()).await.unwrap();
+    crate::pool::PausePool { pool: "worker".into(), even_required: false }.run(cx.clone()).await.unwrap();
     server.edit(crate::testing::VERSIONS, "version", |version| version["metadata"]["labels"] = json!({"a": "b"}));
     let paused = wait_for(&cx, Wait::default(), |snapshot| {
         let verdict = crate::condition::pool_paused(snapshot, &"worker".into());

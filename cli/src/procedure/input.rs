@@ -17,7 +17,6 @@ use windlass_workflows::{
     Terms,
 };
 
-use super::network::refuse_way_back;
 use super::terms::refuse_missing_programs;
 use crate::failure::{Failure, Kind};
 use crate::roles::Purpose;
@@ -56,7 +55,7 @@ impl Input {
             OVN_CENTRAL_ADD => json.to().map(Self::Add).map_err(unreadable),
             OVN_CENTRAL_REPLACE => json.to().map(Self::Replace).map_err(unreadable),
             SDN_TO_OVN => json.to().map(Self::ToOvn).map_err(unreadable),
-            OVN_TO_SDN => Err(refuse_way_back()),
+            OVN_TO_SDN => json.to().map(Self::ToSdn).map_err(unreadable),
             KURYR_TO_OVN => json.to().map(Self::FromKuryr).map_err(unreadable),
             other => Err(Failure::usage(format!("there is no workflow {other}"), "plan again with this build")),
         }?;
@@ -106,7 +105,7 @@ impl Input {
             | Self::Add(OvnCentralAdd { terms, .. })
             | Self::Replace(OvnCentralReplace { terms, .. }) => terms.access.is_none().then_some(Purpose::Hosts),
             Self::ToOvn(migration) | Self::ToSdn(migration) | Self::FromKuryr(KuryrMigration { migration, .. }) => {
-                migration.reboot_by.is_daemon().then_some(Purpose::Hosts)
+                (migration.reboot_by.is_daemon() && !migration.live).then_some(Purpose::Hosts)
             }
         }
     }

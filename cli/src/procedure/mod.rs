@@ -24,7 +24,7 @@ use crate::failure::Failure;
 
 use central::{CentralArgs, CentralReplaceArgs};
 pub(crate) use input::Input;
-use network::{BegunArgs, BegunKuryrArgs, FromKuryrArgs, ToOvnArgs, ToSdnArgs};
+use network::{BegunArgs, BegunKuryrArgs, FromKuryrArgs, OrLive, ToOvnArgs, ToSdnArgs};
 pub(crate) use prepare::{COPIES, Prepared, catalogue, connect, prepare};
 use terms::TermsArgs;
 pub(crate) use terms::{accepted_in, typed};
@@ -42,10 +42,10 @@ pub(crate) enum Procedure {
     OvnCentralAdd(CentralArgs),
     /// Replace a node of Kube-OVN's ovn-central with another
     OvnCentralReplace(CentralReplaceArgs),
-    /// Migrate from OpenShift SDN to OVN-Kubernetes; all nodes reboot at once
-    SdnToOvn(ToOvnArgs),
-    /// Migrate back from OVN-Kubernetes to OpenShift SDN (switched off)
-    OvnToSdn(ToSdnArgs),
+    /// Migrate from OpenShift SDN to OVN-Kubernetes, offline or --live
+    SdnToOvn(OrLive<ToOvnArgs>),
+    /// Migrate back from OVN-Kubernetes to OpenShift SDN, offline or --live
+    OvnToSdn(OrLive<ToSdnArgs>),
     /// Migrate from Kuryr to OVN-Kubernetes, and remove Kuryr's objects from the OpenStack project
     KuryrToOvn(FromKuryrArgs),
 }
@@ -54,9 +54,9 @@ pub(crate) enum Procedure {
 #[derive(Subcommand, Clone, Debug)]
 pub(crate) enum Begun {
     /// Continue a migration from OpenShift SDN to OVN-Kubernetes
-    SdnToOvn(BegunArgs),
-    /// Continue a migration back from OVN-Kubernetes to OpenShift SDN (switched off)
-    OvnToSdn(BegunArgs),
+    SdnToOvn(OrLive<BegunArgs>),
+    /// Continue a migration back from OVN-Kubernetes to OpenShift SDN
+    OvnToSdn(OrLive<BegunArgs>),
     /// Continue a migration from Kuryr to OVN-Kubernetes
     KuryrToOvn(BegunKuryrArgs),
 }
@@ -65,8 +65,8 @@ impl Begun {
     /// The workflow that goes on with it.
     pub(crate) fn procedure(&self) -> Procedure {
         match self {
-            Self::SdnToOvn(args) => Procedure::SdnToOvn(args.to_ovn()),
-            Self::OvnToSdn(args) => Procedure::OvnToSdn(args.to_sdn()),
+            Self::SdnToOvn(args) => Procedure::SdnToOvn(args.map(BegunArgs::to_ovn)),
+            Self::OvnToSdn(args) => Procedure::OvnToSdn(args.map(BegunArgs::to_sdn)),
             Self::KuryrToOvn(args) => Procedure::KuryrToOvn(args.kuryr()),
         }
     }
@@ -158,8 +158,8 @@ impl Procedure {
             Self::OvnCentralRemove(args) => args.removal().map(Input::Remove),
             Self::OvnCentralAdd(args) => args.addition().map(Input::Add),
             Self::OvnCentralReplace(args) => args.exchange().map(Input::Replace),
-            Self::SdnToOvn(args) => args.migration().map(Input::ToOvn),
-            Self::OvnToSdn(args) => args.migration().map(Input::ToSdn),
+            Self::SdnToOvn(args) => args.migration(ToOvnArgs::migration).map(Input::ToOvn),
+            Self::OvnToSdn(args) => args.migration(ToSdnArgs::migration).map(Input::ToSdn),
             Self::KuryrToOvn(args) => args.migration().map(Input::FromKuryr),
         }?;
         input.refuse_secrets()?;
@@ -188,9 +188,9 @@ impl Procedure {
             }
             Self::SdnToOvn(args) => {
                 shape.network = NetworkPlugin::Sdn;
-                suit_network(shape, args.needs_openstack());
+                suit_network(shape, args.args.needs_openstack());
             }
-            Self::OvnToSdn(args) => suit_network(shape, args.needs_openstack()),
+            Self::OvnToSdn(args) => suit_network(shape, args.args.needs_openstack()),
             Self::KuryrToOvn(_) => {
                 shape.network = NetworkPlugin::Kuryr;
                 shape.suit_kuryr();

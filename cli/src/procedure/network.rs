@@ -20,6 +20,29 @@ const TIMEOUT: &str = "OVN_SDN_MIGRATION_TIMEOUT";
 const CLOUD: &str = "OS_CLOUD";
 const DEFAULT_CLOUD: &str = "openstack";
 
+/// Longer than any host takes to boot; each interval adds to the outage.
+const LONGEST_INTERVAL_SECONDS: u32 = 3600;
+
+/// The arguments of a migration that can be made live, too.
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct OrLive<A: clap::Args> {
+    /// Use the limited live migration: no outage, but every node drains twice
+    #[arg(long, conflicts_with_all = ["cluster_network", "reboot_by", "reboot_interval"])]
+    live: bool,
+    #[command(flatten)]
+    pub(super) args: A,
+}
+
+impl<A: clap::Args> OrLive<A> {
+    pub(super) fn map<B: clap::Args>(&self, convert: fn(&A) -> B) -> OrLive<B> {
+        OrLive { live: self.live, args: convert(&self.args) }
+    }
+
+    pub(super) fn migration(&self, read: fn(&A) -> Result<NetworkMigration, Failure>) -> Result<NetworkMigration, Failure> {
+        Ok(NetworkMigration { live: self.live, ..read(&self.args)? })
+    }
+}
+
 /// What a migration to OVN-Kubernetes is told.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct ToOvnArgs {
@@ -45,6 +68,15 @@ pub(crate) struct ToOvnArgs {
 /// What a migration back to OpenShift SDN is told.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct ToSdnArgs {
+    /// MTU of the pods in bytes, 50 less than the smallest MTU of the nodes [default: chosen by the plugin]
+    #[arg(long, value_name = "BYTES")]
+    mtu: Option<u32>,
+    /// UDP port of the VXLAN tunnels [default: 4789]
+    #[arg(long, value_name = "PORT")]
+    vxlan_port: Option<u16>,
+    /// Settings not to carry over: egress-ip, egress-firewall, multicast
+    #[arg(long, value_name = "FEATURE,…", value_delimiter = ',')]
+    leave_behind: Vec<String>,
     #[command(flatten)]
     common: CommonArgs,
 }
@@ -71,6 +103,9 @@ struct CommonArgs {
     /// openstack:CLOUD for a soft reboot by Nova
     #[arg(long, value_name = "daemon|ssh[:USER]|openstack[:CLOUD]", default_value = "daemon")]
     reboot_by: String,
+    /// Reboot one host after the other, this far apart, as in 3m; it makes the outage longer [default: all at once]
+    #[arg(long, value_name = "DURATION")]
+    reboot_interval: Option<String>,
     #[command(flatten)]
     calendar: CalendarArgs,
     /// Whether it was started by hand.
@@ -124,7 +159,7 @@ impl BegunArgs {
     }
 
     pub(super) fn to_sdn(&self) -> ToSdnArgs {
-        ToSdnArgs { common: self.adopting() }
+        ToSdnArgs { mtu: None, vxlan_port: None, leave_behind: Vec::new(), common: self.adopting() }
     }
 
     fn adopting(&self) -> CommonArgs {
@@ -140,25 +175,13 @@ impl ToOvnArgs {
 
     pub(super) fn migration(&self) -> Result<NetworkMigration, Failure> {
         let settings = OvnSettings {
+            vxlan_port: None,
             mtu: self.mtu,
             geneve_port: self.geneve_port,
             v4_internal_subnet: read::<Ipv4Net>(self.v4_internal_subnet.as_deref(), "--v4-internal-subnet 100.68.0.0/16")?,
-            v6_internal_subnet: read::<Ipv6Net>(self.v6_internal_subnet.as_deref(), "--v6-internal-subnet fd97::/48")?,
+            v6_internal_subnet: read::<Ipv6Net>(self.v6_internal_subnet.as_deref(), "--v6-internal-subnet fd99::/64")?,
         };
-        let mut features = Features::default();
-        for name in &self.leave_behind {
-            let feature = match name.trim().to_lowercase().as_str() {
-                "egress-ip" => &mut features.egress_ip,
-                "egress-firewall" => &mut features.egress_firewall,
-                "multicast" => &mut features.multicast,
-                _ => {
-                    let next = "name one of: egress-ip, egress-firewall, multicast";
-                    return Err(Failure::usage(format!("{name:?} is not a feature that a migration carries over"), next));
-                }
-            };
-            *feature = Some(false);
-        }
-        self.common.migration(settings, features)
+        self.common.migration(settings, features(&self.leave_behind)?)
     }
 }
 
@@ -184,17 +207,27 @@ impl ToSdnArgs {
         self.common.needs_openstack()
     }
 
-    /// The arguments are judged first, so that a rehearsal and a plan say the same.
     pub(super) fn migration(&self) -> Result<NetworkMigration, Failure> {
-        self.common.migration(OvnSettings::default(), Features::default()).and_then(|_| Err(refuse_way_back()))
+        let settings = OvnSettings { mtu: self.mtu, vxlan_port: self.vxlan_port, ..OvnSettings::default() };
+        self.common.migration(settings, features(&self.leave_behind)?)
     }
 }
 
-/// The order of steps is that of the way there, and wrong for the way back.
-pub(crate) fn refuse_way_back() -> Failure {
-    let message = "ovn-to-sdn is switched off: it prepares nodes before the switch, which removes the bridge br-ex from under \
-                   OVN-Kubernetes while that still carries the pods' network";
-    Failure::usage(message, "follow the vendor's rollback procedure by hand: pause the pools, switch, reboot every node, unpause")
+fn features(left_behind: &[String]) -> Result<Features, Failure> {
+    let mut features = Features::default();
+    for name in left_behind {
+        let feature = match name.trim().to_lowercase().as_str() {
+            "egress-ip" => &mut features.egress_ip,
+            "egress-firewall" => &mut features.egress_firewall,
+            "multicast" => &mut features.multicast,
+            _ => {
+                let next = "name one of: egress-ip, egress-firewall, multicast";
+                return Err(Failure::usage(format!("{name:?} is not a feature that a migration carries over"), next));
+            }
+        };
+        *feature = Some(false);
+    }
+    Ok(features)
 }
 
 impl CommonArgs {
@@ -202,7 +235,29 @@ impl CommonArgs {
         let cluster_network = self.cluster_network.iter().map(|text| range(text)).collect::<Result<_, _>>()?;
         let windows = self.calendar.calendar()?;
         let (health_seconds, reboot_by) = (self.health_seconds()?, self.reboot_by()?);
-        Ok(NetworkMigration { features, settings, cluster_network, windows, health_seconds, reboot_by, adopt: self.adopt })
+        Ok(NetworkMigration {
+            features,
+            settings,
+            cluster_network,
+            windows,
+            health_seconds,
+            reboot_by,
+            reboot_interval_seconds: self.reboot_interval_seconds()?,
+            live: false,
+            adopt: self.adopt,
+        })
+    }
+
+    fn reboot_interval_seconds(&self) -> Result<Option<u32>, Failure> {
+        let Some(text) = &self.reboot_interval else { return Ok(None) };
+        if self.needs_openstack() {
+            let message = "--reboot-interval needs hosts that can be given a time to reboot at, and OpenStack takes none";
+            return Err(Failure::usage(message, "use --reboot-by daemon or --reboot-by ssh"));
+        }
+        let next = "write it as in: --reboot-interval 3m";
+        let interval = parse::duration(text).map_err(|error| Failure::usage(error, next))?;
+        let seconds = u32::try_from(interval.as_secs()).ok().filter(|seconds| *seconds <= LONGEST_INTERVAL_SECONDS);
+        seconds.map(Some).ok_or_else(|| Failure::usage(format!("--reboot-interval {text} is longer than an hour"), next))
     }
 
     fn reboot_by(&self) -> Result<RebootWay, Failure> {

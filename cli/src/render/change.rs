@@ -30,7 +30,9 @@ fn split(text: &str) -> (&str, Option<(&str, &str)>) {
     let parted = text.split_once(". To ").map(|(what, _)| what).or_else(|| text.split_once("; by hand: ").map(|(what, _)| what));
     let way = parted.map(|what| (what, text[what.len()..].trim_start_matches(['.', ';', ' '])));
     // Some changes are not reverted by one command.
-    let way = way.and_then(|(what, way)| Some((what, way.split_once(": ").filter(|(how, _)| how.contains("by hand"))?)));
+    let way = way.and_then(|(what, way)| {
+        Some((what, way.split_once(": ").filter(|(how, _)| how.contains("by hand") || how.starts_with("To continue"))?))
+    });
     way.map_or((text, None), |(what, way)| (what, Some(way)))
 }
 

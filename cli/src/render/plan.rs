@@ -350,6 +350,7 @@ mod tests {
             p90_seconds: 243 * 60,
             ends: Some(at("2026-12-06T00:21:00Z")),
             canaries: vec![Canary { wave: "canary".to_owned(), nodes: vec!["worker-0".to_owned()] }],
+            ways: Vec::new(),
             facts: vec![
                 ("releases", "4.16.21, then 4.17.11".to_owned()),
                 ("pools", "master: 3 nodes, 1 at a time".to_owned()),

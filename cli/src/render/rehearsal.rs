@@ -217,7 +217,7 @@ impl Rehearsal {
         if self.violations.is_empty() {
             text.push_str(match self.state {
                 RunStatus::Completed if self.reboots_all => {
-                    "Verified: network migrated, two reboots per node (prepare, switch), nothing left over, everything unpaused\n"
+                    "Verified: network migrated, two reboots per node, old plugin removed, everything unpaused\n"
                 }
                 RunStatus::Completed if !self.is_update => {
                     "Verified: both databases healthy, members match NODE_IPS, no server removed twice, every client updated\n"

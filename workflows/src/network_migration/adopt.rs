@@ -7,7 +7,7 @@ use super::Exchange;
 use crate::temporary_changes::TemporaryChanges;
 
 /// The gate before anything is taken over.
-const ADOPT_GATE: &str = "adopt";
+pub(super) const ADOPT_GATE: &str = "adopt";
 
 /// A cluster that goes on changing while a person is asked is no cluster to take over.
 const MOST_LOOKS: u32 = 5;
@@ -35,13 +35,18 @@ impl Exchange<'_> {
         self.evidence.extend(found.evidence.iter().map(|line| format!("found: {line}")));
         let Some(step) = found.step.filter(|step| *step != Step::Done) else { return Ok(CaughtUp::Done) };
         let report = if step <= Step::Prepared { Some(self.check().await?) } else { None };
+        if report.is_some() {
+            self.ask_for_etcd_backup().await?;
+        }
         let copy = self.back_up(report.as_ref()).await?;
         if let Some(report) = &report {
             self.delete_host_policies(report).await?;
         }
         changes.take_health_checks(self.ctx).await?;
         self.owe()?;
-        if step <= Step::Prepared {
+        if self.is_way_back() {
+            self.continue_back(&found, changes).await?;
+        } else if step <= Step::Prepared {
             self.pools_prepared(&found, "adopted").await?;
             self.proven().await?;
             let boots = self.switch().await?;

@@ -29,6 +29,11 @@ impl Exchange<'_> {
         retry_or_ask(ctx, "end", |_| ctx.run(end.clone())).await?;
         self.applied(self.to, None, "ended").await?;
         ctx.give_back(OWED);
+        self.clear_settings().await
+    }
+
+    pub(super) async fn clear_settings(&self) -> WorkflowResult<()> {
+        let ctx = self.ctx;
         let clear = ClearPluginSettings { plugin: self.from };
         retry_or_ask(ctx, "settings", |_| ctx.run(clear.clone())).await.map(drop)
     }

@@ -23,9 +23,10 @@ impl Exchange<'_> {
         self.ctx.status("checking that egress IPs, egress firewalls and multicast were migrated");
         let mut astray = self.egress_astray(expected, EGRESS_MINUTES).await?;
         if !astray.is_empty() {
+            let deletes = if self.input.live { "has deleted" } else { "then deletes" };
             let question = format!(
                 "Finish the migration without these? They were not migrated from {} to {}:\n- {}\nRecreate them first, or \
-                 approve to continue without them: the network operator then deletes the old objects of {}; a copy is in {copy}.",
+                 approve to continue without them: the network operator {deletes} the old objects of {}; a copy is in {copy}.",
                 self.from,
                 self.to,
                 astray.join("\n- "),

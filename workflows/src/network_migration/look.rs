@@ -22,6 +22,9 @@ const HEALTH_SECONDS: u64 = 1200;
 /// A host that is gone is given up after a minute, eight at a time.
 const LOGINS_LIMIT: Duration = Duration::from_secs(30 * 60);
 
+/// The gate at which a person confirms that etcd was backed up.
+const BACKUP_GATE: &str = "etcd-backup";
+
 /// The gate before a migration of somebody else is taken back.
 const LEFTOVER_GATE: &str = "take-back-migration";
 
@@ -30,14 +33,14 @@ const POLICIES_GATE: &str = "delete-host-policies";
 
 impl Exchange<'_> {
     /// Looks at everything that would stop the migration half way, and waits until the cluster is well.
-    pub(crate) async fn look(&self) -> WorkflowResult<MigrationReport> {
+    pub(crate) async fn look(&mut self) -> WorkflowResult<MigrationReport> {
         let report = self.check().await?;
         let limit = Duration::from_secs(self.input.health_seconds.unwrap_or(HEALTH_SECONDS));
         self.ctx.run(CheckHealth { before_hop: false }).timeout(limit).await?;
         Ok(report)
     }
 
-    pub(super) async fn check(&self) -> WorkflowResult<MigrationReport> {
+    pub(super) async fn check(&mut self) -> WorkflowResult<MigrationReport> {
         let (ctx, input) = (self.ctx, self.input);
         ctx.status("checking the cluster before anything is changed");
         let check = CheckMigration {
@@ -47,8 +50,10 @@ impl Exchange<'_> {
             settings: input.settings.clone(),
             cluster_network: input.cluster_network.clone(),
             adopt: input.adopt,
+            live: input.live,
         };
         let report = ctx.run(check).await?;
+        self.nodes = report.pools.iter().map(|pool| pool.nodes).sum();
         refuse(&[report.blockers.clone(), self.login_troubles().await?, self.tunnel_troubles().await?].concat())?;
         Ok(report)
     }
@@ -78,9 +83,26 @@ impl Exchange<'_> {
         Ok(self.ctx.run(check).timeout(LOGINS_LIMIT).await?.blockers)
     }
 
+    /// A cluster keeps no record of its backups, so only a person can tell.
+    pub(super) async fn ask_for_etcd_backup(&self) -> WorkflowResult<()> {
+        if !self.ctx.patched("etcd-backup-gate") {
+            return Ok(());
+        }
+        let question = "Is there a recent backup of etcd, outside the cluster?\nThe vendor requires one before the network is \
+                        migrated. To take it on a control-plane node:\n  oc debug --as-root node/NODE -- chroot /host \
+                        /usr/local/bin/cluster-backup.sh /home/core/assets/backup\nCopy that directory off the node, then approve. \
+                        Rejecting ends the run; nothing was changed.";
+        self.ctx.gate(Gate::new(BACKUP_GATE, question)).await.map(drop)
+    }
+
     /// Copies the network's configuration, and says where to.
     pub(super) async fn back_up(&mut self, report: Option<&MigrationReport>) -> WorkflowResult<String> {
-        let egress_of = report.and_then(|report| report.egress.as_ref()).map(|_| self.from);
+        let has_egress = match report {
+            Some(report) => report.egress.is_some(),
+            // Adopted after the switch: the old plugin's objects exist until the migration is ended.
+            None => self.from != NetworkPlugin::Kuryr && self.ctx.patched("egress-copied-after-switch"),
+        };
+        let egress_of = has_egress.then_some(self.from);
         let back_up = BackUpNetwork { folder: self.ctx.run_id().to_string(), egress_of };
         let copy = retry_or_ask(self.ctx, "backup", |_| self.ctx.run(back_up.clone())).await?;
         self.evidence.push(format!("copy of the network's configuration: {} (sha256 {})", copy.path, copy.sha256));
@@ -122,6 +144,9 @@ impl Exchange<'_> {
     pub(super) async fn end_leftover(&mut self, report: &MigrationReport, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
         let Some(leftover) = &report.leftover else { return Ok(()) };
         let ctx = self.ctx;
+        if leftover == self.from.name() && ctx.patched("finished-leftover") {
+            return self.end_finished_leftover().await;
+        }
         let question = format!(
             "Cancel the earlier migration to {leftover} first?\nIt was requested before this run and never finished; find out by whom, and why. \
              Cancelling it drains and reboots every node that was prepared for it. Rejecting ends the run."
@@ -135,6 +160,19 @@ impl Exchange<'_> {
         retry_or_ask(ctx, "end-leftover", |_| ctx.run(end.clone())).await?;
         self.applied(self.from, None, "taken-back").await?;
         self.pools_rolled_out(&pools, "taken-back").await
+    }
+
+    /// The migration that led to the present plugin was never ended, which is usual before a rollback. Ending it changes no node.
+    async fn end_finished_leftover(&mut self) -> WorkflowResult<()> {
+        let question = format!(
+            "End the earlier migration to {} first?\nIt was carried out, but is still requested. No node reboots for this; the \
+             network operator deletes the objects that {} had before it. Rejecting ends the run.",
+            self.from, self.to
+        );
+        self.ctx.gate(Gate::new(LEFTOVER_GATE, question)).await?;
+        self.first_window().await?;
+        retry_or_ask(self.ctx, "end-leftover", |_| self.ctx.run(EndMigration { applied: self.from })).await?;
+        self.applied(self.from, None, "taken-back").await
     }
 }
 

@@ -1,15 +1,17 @@
-//! `sdn-to-ovn` and `ovn-to-sdn`: the network plugin of a cluster is exchanged, through the time in which its nodes can't reach one
-//! another and the API is away. Source: the vendor's offline migration; what is done otherwise, and why, is in docs/sdn-to-ovn.md.
+//! `sdn-to-ovn` and `ovn-to-sdn`: the network plugin of a cluster is exchanged, offline or live. Source: the vendor's procedures; what is
+//! done otherwise, and why, is in docs/sdn-to-ovn.md.
 
 mod adopt;
 mod clean_up;
 mod egress;
+mod live;
 mod look;
 mod prepare;
 mod reboot;
 mod stranded;
 mod switch;
 mod waits;
+mod way_back;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::network::NetworkPlugin;
@@ -48,6 +50,12 @@ pub struct NetworkMigration {
     /// How the hosts are told to reboot.
     #[serde(skip_serializing_if = "RebootWay::is_daemon")]
     pub reboot_by: RebootWay,
+    /// How long after one host the next reboots, in seconds; all at once if absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reboot_interval_seconds: Option<u32>,
+    /// Whether it is the limited live migration.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub live: bool,
     /// Whether somebody began it by hand, and it is to be gone on with.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub adopt: bool,
@@ -69,7 +77,7 @@ pub async fn sdn_to_ovn(ctx: WorkflowContext, input: NetworkMigration) -> Workfl
     migrate(ctx, input, NetworkPlugin::OpenShiftSdn, NetworkPlugin::OvnKubernetes).await
 }
 
-/// The way back to OpenShift SDN: the same way, with its two rounds of reboots.
+/// Migrates a cluster from OVN-Kubernetes back to OpenShift SDN.
 pub async fn ovn_to_sdn(ctx: WorkflowContext, input: NetworkMigration) -> WorkflowResult<NetworkMigrated> {
     migrate(ctx, input, NetworkPlugin::OvnKubernetes, NetworkPlugin::OpenShiftSdn).await
 }
@@ -83,7 +91,13 @@ async fn migrate(
 ) -> WorkflowResult<NetworkMigrated> {
     let mut changes = TemporaryChanges::default();
     let mut exchange = Exchange::new(&ctx, &input, from, to);
-    let done = if input.adopt { exchange.take_over(&mut changes).await } else { exchange.carry_out(&mut changes).await };
+    let done = if input.live {
+        Box::pin(exchange.go_live(&mut changes)).await
+    } else if input.adopt {
+        exchange.take_over(&mut changes).await
+    } else {
+        exchange.carry_out(&mut changes).await
+    };
     exchange.end(changes, done).await
 }
 
@@ -96,6 +110,8 @@ pub(crate) struct Exchange<'a> {
     /// The cloud under the cluster, if it is known.
     cloud: Option<String>,
     pub(crate) evidence: Vec<String>,
+    /// How many nodes the cluster had when it was checked.
+    nodes: u32,
     outage: Outage,
     /// Whether the first change was made, or may be.
     is_open: bool,
@@ -109,6 +125,8 @@ enum Outage {
     Switched,
     /// These will reboot by themselves, whatever becomes of the run.
     Told(Vec<Boot>),
+    /// The network operator reboots them in turn, whatever becomes of the run.
+    Rolling,
 }
 
 impl<'a> Exchange<'a> {
@@ -117,7 +135,7 @@ impl<'a> Exchange<'a> {
             RebootWay::OpenStack { cloud } => Some(cloud.clone()),
             RebootWay::Daemon | RebootWay::Ssh { .. } => None,
         };
-        Self { ctx, input, from, to, cloud, evidence: Vec::new(), outage: Outage::None, is_open: false }
+        Self { ctx, input, from, to, cloud, evidence: Vec::new(), nodes: 0, outage: Outage::None, is_open: false }
     }
 
     /// On a cloud that is known, unless another one reboots the hosts.
@@ -133,12 +151,17 @@ impl<'a> Exchange<'a> {
 
     /// From the first copy to a cluster that is well on the new plugin.
     pub(crate) async fn change_over(&mut self, report: &MigrationReport, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
+        self.ask_for_etcd_backup().await?;
         let copy = self.back_up(Some(report)).await?;
         self.end_leftover(report, changes).await?;
         self.delete_host_policies(report).await?;
-        self.prepare(changes).await?;
-        let boots = self.switch().await?;
-        self.reboot(&boots).await?;
+        if self.is_way_back() {
+            self.go_back(changes).await?;
+        } else {
+            self.prepare(changes).await?;
+            let boots = self.switch().await?;
+            self.reboot(&boots).await?;
+        }
         changes.resume_health_checks(self.ctx).await?;
         self.compare_egress(report, &copy).await
     }

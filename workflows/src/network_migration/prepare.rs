@@ -15,10 +15,10 @@ use crate::window::in_window;
 
 /// The first node to drain and reboot, on bare metal in nine of ten cases. All of the pools fit no window of a large cluster, and a
 /// rollout that has begun is best let finish.
-const FIRST_NODE_P90: Duration = Duration::from_secs(30 * 60);
+pub(super) const FIRST_NODE_P90: Duration = Duration::from_secs(30 * 60);
 
 /// The gate before nodes are prepared.
-const PREPARE_GATE: &str = "prepare-nodes";
+pub(super) const PREPARE_GATE: &str = "prepare-nodes";
 
 impl Exchange<'_> {
     /// Has every node drained, prepared and rebooted, a pool's at a time, and proves it.
@@ -66,6 +66,12 @@ impl Exchange<'_> {
         self.healthy("before-switch").await
     }
 
+    /// The same where nodes get their configuration last.
+    pub(super) async fn arrived(&self) -> WorkflowResult<()> {
+        retry_or_ask(self.ctx, "prepared", |_| self.ctx.run(CheckPrepared { to: self.to }).timeout(HEALTH_LIMIT)).await?;
+        self.healthy("after-reboots").await
+    }
+
     /// Looks whether every node is prepared; if a person has it looked at again, the migration is requested again where it was withdrawn.
     pub(super) async fn prepared(&self, name: &str) -> WorkflowResult<()> {
         let step = |asked| async move {
@@ -86,17 +92,18 @@ impl Exchange<'_> {
         self.pools_settled(&found.rendered, &format!("settled-{name}")).await
     }
 
-    fn wish(&self) -> PrepareMigration {
+    pub(super) fn wish(&self) -> PrepareMigration {
         PrepareMigration { to: self.to, features: self.input.features, settings: self.input.settings.clone() }
     }
 
     /// Notes that the migration is under way until it is ended.
     pub(super) fn owe(&self) -> WorkflowResult<()> {
-        let text = format!(
-            "the migration of the network to {} is not finished. To continue: windlass resume. Removing spec.migration from \
-             networks.operator.openshift.io/cluster before the switch would reboot every node once more",
-            self.to
-        );
+        let text = format!("the migration of the network to {} is not finished. To continue: {}", self.to, self.adopt_command());
         self.ctx.hold(OWED, text, &self.from)
+    }
+
+    /// What continues the migration once this run has ended.
+    pub(super) fn adopt_command(&self) -> String {
+        format!("windlass adopt-procedure {}{}", self.from.workflow(), if self.input.live { " --live" } else { "" })
     }
 }

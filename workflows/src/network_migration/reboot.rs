@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::reboot::{
     ArmReboot, AwaitReboots, Boot, Boots, HostAccess, HostServer, ReadServers, RebootServer,
 };
@@ -12,7 +11,6 @@ use super::{Exchange, Outage};
 use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::TemporaryChanges;
-use crate::{OVN_TO_SDN, SDN_TO_OVN};
 
 /// The vendor speaks of 20 minutes without an API; bare metal takes 20 for one boot.
 const OUTAGE_MINUTES: u32 = 60;
@@ -45,9 +43,10 @@ impl Exchange<'_> {
     pub(super) async fn arm_all(&self, boots: &Boots, way: &HostAccess) -> WorkflowResult<()> {
         let count = u32::try_from(boots.workers.len() + boots.control_plane.len()).unwrap_or(u32::MAX);
         let at = self.ctx.now().plus(LEAD + LEAD_A_NODE * count);
-        let workers = boots.workers.iter().map(|boot| self.arm(boot, at, way));
-        let control_plane = boots.control_plane.iter().map(|boot| self.arm(boot, at.plus(CONTROL_PLANE_AFTER), way));
-        let told = workers.chain(control_plane);
+        let workers = boots.workers.iter().map(|boot| (boot, at));
+        let control_plane = boots.control_plane.iter().map(|boot| (boot, at.plus(CONTROL_PLANE_AFTER)));
+        let in_turn: Vec<_> = workers.chain(control_plane).enumerate().collect();
+        let told = in_turn.iter().map(|(place, (boot, at))| self.arm(boot, at.plus(self.intervals(*place)), way));
         if self.ctx.patched("hosts-told-side-by-side") {
             return self.ctx.all(told).await.into_iter().collect::<WorkflowResult<Vec<()>>>().map(drop);
         }
@@ -55,6 +54,11 @@ impl Exchange<'_> {
             one.await?;
         }
         Ok(())
+    }
+
+    /// How long so many hosts add when they reboot one after the other.
+    pub(super) fn intervals(&self, hosts: usize) -> Duration {
+        Duration::from_secs(u64::from(self.input.reboot_interval_seconds.unwrap_or(0)) * hosts as u64)
     }
 
     async fn arm(&self, boot: &Boot, at: Timestamp, way: &HostAccess) -> WorkflowResult<()> {
@@ -88,19 +92,26 @@ impl Exchange<'_> {
 
     /// Waits through the time without an API until every node is in another boot, and the cluster is well.
     pub(super) async fn reboot(&mut self, boots: &[Boot]) -> WorkflowResult<()> {
+        self.rebooted(boots).await?;
+        // The API may go once more: operators and its own servers settle.
+        self.healthy_with(THROUGH_OUTAGE, "after-reboots").await
+    }
+
+    /// Waits until every node is in another boot, and runs its pods.
+    pub(super) async fn rebooted(&mut self, boots: &[Boot]) -> WorkflowResult<()> {
         self.ctx.status("all nodes are rebooting; the API will be unavailable for a while");
         self.back(boots).await?;
         if self.ctx.patched("pods-after-reboots") {
             self.reboot_stranded().await?;
         }
-        // The API may go once more: operators and its own servers settle.
-        self.healthy_with(THROUGH_OUTAGE, "after-reboots").await
+        Ok(())
     }
 
     pub(super) async fn back(&mut self, boots: &[Boot]) -> WorkflowResult<()> {
         let ctx = self.ctx;
         let wait = self.reboots_of(boots);
-        let seen = retry_or_ask(ctx, "reboots", |_| ctx.run(wait.clone()).timeout(REBOOTS_LIMIT).retry(WAIT_RETRIES)).await?;
+        let limit = REBOOTS_LIMIT + self.intervals(boots.len());
+        let seen = retry_or_ask(ctx, "reboots", |_| ctx.run(wait.clone()).timeout(limit).retry(WAIT_RETRIES)).await?;
         self.evidence.push(seen.evidence);
         self.outage = Outage::None;
         Ok(())
@@ -111,12 +122,13 @@ impl Exchange<'_> {
     pub(super) async fn end_outage(&mut self, changes: &mut TemporaryChanges) {
         let boots = match std::mem::replace(&mut self.outage, Outage::None) {
             Outage::None => return,
-            Outage::Switched => return changes.keep_health_checks(&self.still_out()),
+            Outage::Switched | Outage::Rolling => return changes.keep_health_checks(&self.still_out()),
             Outage::Told(boots) => boots,
         };
         self.ctx.status("waiting for rebooting nodes before health checks are resumed");
         let wait = self.reboots_of(&boots);
-        if self.ctx.run(wait).timeout(REBOOTS_LIMIT).retry(WAIT_RETRIES).await.is_err() {
+        let limit = REBOOTS_LIMIT + self.intervals(boots.len());
+        if self.ctx.run(wait).timeout(limit).retry(WAIT_RETRIES).await.is_err() {
             changes.keep_health_checks(&self.still_out());
         }
     }
@@ -129,10 +141,14 @@ impl Exchange<'_> {
 
     fn still_out(&self) -> String {
         let (from, to) = (self.from, self.to);
-        let workflow = if from == NetworkPlugin::OpenShiftSdn { SDN_TO_OVN } else { OVN_TO_SDN };
+        let state = if self.input.live {
+            format!("The network operator continues the live migration to {to} without this run")
+        } else {
+            format!("The network was switched from {from} to {to}, but not every node has rebooted")
+        };
         format!(
-            "The network was switched from {from} to {to}, but not every node has rebooted. To continue: windlass adopt-procedure {workflow}. \
-             Machine health checks stay paused until then, or they would replace nodes that are booting"
+            "{state}. To continue: {}. Machine health checks stay paused until then, or they would replace nodes that are booting",
+            self.adopt_command()
         )
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use windlass_activities::network::reboot::{Boot, Boots, HostAccess, ReadBoots, RebootWay};
 use windlass_activities::network::switch::{AwaitMultus, SwitchPlugin};
-use windlass_engine::{Gate, WorkflowError, WorkflowResult};
+use windlass_engine::{Approval, Gate, WorkflowError, WorkflowResult};
 
 use super::waits::OPERATOR_LIMIT;
 use super::{Exchange, OWED, Outage};
@@ -22,7 +22,16 @@ const SWITCH_GATE: &str = "switch-network";
 impl Exchange<'_> {
     /// The point of no return: from here on only reboots bring the network back. Returns the boots that are to end.
     pub(super) async fn switch(&mut self) -> WorkflowResult<Vec<Boot>> {
-        let ctx = self.ctx;
+        let approval = self.ask_to_switch("the nodes stay prepared").await?;
+        self.outage_window(|| async {
+            self.prepared("still-prepared").await?;
+            self.healthy("in-window").await
+        })
+        .await?;
+        self.switch_now(&approval).await
+    }
+
+    pub(super) async fn ask_to_switch(&self, if_rejected: &str) -> WorkflowResult<Approval> {
         let when = match &self.input.windows {
             Some(_) => "Approve to switch in the next maintenance window that is long enough.",
             None => "Approve to switch now.",
@@ -30,14 +39,17 @@ impl Exchange<'_> {
         let question = format!(
             "Switch the network from {} to {}?\nThis is an outage: pods on all nodes lose their network immediately, until all \
              nodes have rebooted. The API is unavailable for 5 to 20 minutes, longer on bare metal.\n{when} It can't be undone, \
-             only migrated back the same way. Rejecting ends the run; the nodes stay prepared.",
+             only migrated back. Rejecting ends the run; {if_rejected}.",
             self.from, self.to
         );
-        let approval = ctx.gate(Gate::new(SWITCH_GATE, question)).await?;
-        self.in_window().await?;
+        self.ctx.gate(Gate::new(SWITCH_GATE, question)).await
+    }
+
+    pub(super) async fn switch_now(&mut self, approval: &Approval) -> WorkflowResult<Vec<Boot>> {
+        let ctx = self.ctx;
         ctx.status(format!("switching the network to {}", self.to));
         let switch = SwitchPlugin { from: self.from, to: self.to, cluster_network: self.input.cluster_network.clone() };
-        let switched = ctx.run(switch).approved(&approval).await;
+        let switched = ctx.run(switch).approved(approval).await;
         // What was cancelled on its way may have arrived.
         if !matches!(switched, Err(WorkflowError::Activity { .. })) {
             self.outage = Outage::Switched;
@@ -63,14 +75,17 @@ impl Exchange<'_> {
         Ok(told)
     }
 
-    /// Waits for a window that the whole outage fits, with the cluster well and every node prepared when it begins.
-    async fn in_window(&self) -> WorkflowResult<()> {
+    /// Waits for a window that the whole outage fits, and checks again when it opens: days may have passed.
+    pub(super) async fn outage_window<F: Future<Output = WorkflowResult<()>>>(
+        &self,
+        check: impl Fn() -> F,
+    ) -> WorkflowResult<()> {
         let Some(calendar) = &self.input.windows else { return Ok(()) };
         loop {
-            let latest_start = in_window(self.ctx, calendar, OWED, "switch the network", OUTAGE_P90).await?;
-            // Days may have passed.
-            self.prepared("still-prepared").await?;
-            self.healthy("in-window").await?;
+            let latest_start =
+                in_window(self.ctx, calendar, OWED, "switch the network", OUTAGE_P90 + self.intervals(self.nodes as usize))
+                    .await?;
+            check().await?;
             if latest_start.is_none_or(|latest| self.ctx.now() <= latest) {
                 return Ok(());
             }

@@ -21,6 +21,11 @@ const POOL_MARGIN: Duration = Duration::from_secs(3600);
 /// The operator applies a change of the network within a minute or two.
 pub(super) const OPERATOR_LIMIT: Duration = Duration::from_secs(20 * 60);
 
+/// How long a pool of so many nodes may take.
+pub(super) fn rollout_limit(nodes: u32) -> Duration {
+    NODE_LIMIT * nodes.max(1) + POOL_MARGIN
+}
+
 impl Exchange<'_> {
     pub(super) async fn applied(
         &self,
@@ -54,7 +59,7 @@ impl Exchange<'_> {
         let ctx = self.ctx;
         let waits = pools.iter().map(|pool| async move {
             let wait = AwaitPool { pool: pool.name.clone(), was: moves.then(|| pool.target.clone()) };
-            let limit = NODE_LIMIT * pool.nodes.max(1) + POOL_MARGIN;
+            let limit = rollout_limit(pool.nodes);
             retry_or_ask(ctx, &format!("{name}-{}", pool.name), |_| ctx.run(wait.clone()).timeout(limit).retry(WAIT_RETRIES))
                 .await
         });

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use windlass_engine::Timestamp;
 
-use super::super::NetworkPlugin;
 use super::super::reboot::{Boot, Boots};
-use super::picture::{Picture, Seen};
+use super::picture::{Otherwise, Picture, Seen};
 use super::{Inferred, Step};
 
 /// The clocks of hosts and of the API server may differ by so much; a boot this near to the switch tells nothing.
@@ -67,10 +66,17 @@ impl<'a> Fates<'a> {
 /// Whether a node runs since after the switch. A namespace may be older than the switch, daemons may be younger: what lies between is
 /// not told by either.
 fn has_rebooted(picture: &Picture, node: &Seen) -> Result<bool, String> {
+    let is_way_back = picture.to.is_prepared_after_switch();
+    // Its pool was unpaused, and reboots it right now.
+    if is_way_back && node.is_updating && node.booted.is_err() {
+        return Ok(true);
+    }
     let booted = node.booted.clone()?;
     let (Some(namespace), Some(daemons)) = (picture.new_namespace, picture.new_daemons) else {
         return Err("the time of the network switch is unknown".to_owned());
     };
+    // The operator never deletes a namespace, so that of OpenShift SDN is often as old as the cluster.
+    let namespace = if is_way_back { daemons } else { namespace };
     let (first, last) = (namespace.min(daemons), namespace.max(daemons));
     if booted >= last.plus(SKEW) {
         Ok(true)
@@ -89,8 +95,13 @@ fn between(first: Timestamp, last: Timestamp) -> String {
 fn standing(picture: &Picture, fates: &Fates<'_>) -> Result<Step, Vec<String>> {
     let one = |line: String| Err(vec![line]);
     let (from, to) = (picture.from.name(), picture.to.name());
-    if let Some(otherwise) = picture.otherwise {
-        return one(format!("{otherwise} is in progress, which this procedure can't continue; finish it the way it was started"));
+    match picture.otherwise {
+        Some(Otherwise::Live) => {
+            let workflow = picture.from.workflow();
+            return one(format!("a live migration was requested; continue it with `windlass adopt-procedure {workflow} --live`"));
+        }
+        Some(Otherwise::Mtu) => return one("a change of the MTU is in progress; finish it the way it was started".to_owned()),
+        None => {}
     }
     if let Some(refused) = &picture.refused {
         let look = "`oc get clusteroperator network -o yaml`";
@@ -134,15 +145,18 @@ fn before_the_switch(picture: &Picture) -> Result<Step, Vec<String>> {
     let prepared = picture.nodes.iter().filter(|node| node.unprepared.is_none()).count();
     if picture.asked.is_empty() {
         if prepared == 0 && picture.accepted.is_empty() {
-            let workflow = workflow(picture.from);
+            let workflow = picture.from.workflow();
             return one(format!("no migration to {to} has started yet; run it with `windlass start {workflow}`"));
         }
         return one(format!(
             "the migration was withdrawn, and {prepared} of {} nodes are still prepared for {to}: they are being rolled back; \
              wait until `oc get mcp` shows every pool updated, then `windlass start {}`",
             picture.nodes.len(),
-            workflow(picture.from)
+            picture.from.workflow()
         ));
+    }
+    if picture.to.is_prepared_after_switch() {
+        return pools_paused(picture).map(|()| Step::Prepared);
     }
     let all = prepared == picture.nodes.len() && picture.accepted == to;
     Ok(if all { Step::Prepared } else { Step::Preparing })
@@ -165,7 +179,7 @@ fn after_the_switch(picture: &Picture, fates: &Fates<'_>) -> Result<Step, Vec<St
         );
     }
     if picture.is_clean() && picture.unwell.is_empty() {
-        return Ok(Step::Done);
+        return Ok(if pools_are_left(picture) { Step::CleanedInPart } else { Step::Done });
     }
     if !fates.unknown.is_empty() {
         let look = |(node, why): &(&Seen, String)| {
@@ -185,6 +199,9 @@ fn after_the_switch(picture: &Picture, fates: &Fates<'_>) -> Result<Step, Vec<St
             names(&fates.left)
         ));
     }
+    if picture.to.is_prepared_after_switch() && !fates.left.is_empty() {
+        return pools_paused(picture).map(|()| Step::Switched);
+    }
     let lost: Vec<String> =
         fates.left.iter().filter_map(|node| node.unprepared.as_ref()).map(|why| without_network(why)).collect();
     if !lost.is_empty() {
@@ -193,7 +210,7 @@ fn after_the_switch(picture: &Picture, fates: &Fates<'_>) -> Result<Step, Vec<St
     Ok(match (picture.asked.is_empty(), fates.left.is_empty()) {
         (false, false) => Step::Switched,
         (false, true) => Step::Rebooted,
-        (true, _) if picture.is_clean() => Step::Done,
+        (true, _) if picture.is_clean() && !pools_are_left(picture) => Step::Done,
         (true, _) => Step::CleanedInPart,
     })
 }
@@ -205,13 +222,22 @@ fn without_network(why: &str) -> String {
     )
 }
 
-/// The workflow that leads away from a plugin.
-fn workflow(from: NetworkPlugin) -> &'static str {
-    match from {
-        NetworkPlugin::OpenShiftSdn => "sdn-to-ovn",
-        NetworkPlugin::OvnKubernetes => "ovn-to-sdn",
-        NetworkPlugin::Kuryr => "kuryr-to-ovn",
-    }
+/// On the way back, pools must be paused from the request until every node has rebooted.
+fn pools_paused(picture: &Picture) -> Result<(), Vec<String>> {
+    let running = picture.pools.iter().filter(|(pool, _)| !pool.paused).map(|(pool, _)| {
+        format!(
+            "pool {0} is not paused, and must not update its nodes until all have rebooted after the switch; pause it now with \
+             `oc patch mcp/{0} --type=merge -p '{{\"spec\":{{\"paused\":true}}}}'`, then adopt again",
+            pool.name
+        )
+    });
+    let refusals: Vec<String> = running.collect();
+    if refusals.is_empty() { Ok(()) } else { Err(refusals) }
+}
+
+/// Whether the way back still has its pools to roll out.
+fn pools_are_left(picture: &Picture) -> bool {
+    picture.to.is_prepared_after_switch() && picture.nodes.iter().any(|node| node.unprepared.is_some())
 }
 
 fn evidence(picture: &Picture, fates: &Fates<'_>) -> Vec<String> {
@@ -261,9 +287,15 @@ fn evidence(picture: &Picture, fates: &Fates<'_>) -> Vec<String> {
 fn in_words(picture: &Picture, fates: &Fates<'_>, step: Step) -> (Vec<String>, Vec<String>) {
     let (from, to, count) = (picture.from, picture.to, picture.nodes.len());
     let asked = format!("asking for the migration to {to}");
-    let prepared = format!("preparing the {count} nodes, with the reboot that each made for it");
+    let prepared = if to.is_prepared_after_switch() {
+        "pausing the pools".to_owned()
+    } else {
+        format!("preparing the {count} nodes, with the reboot that each made for it")
+    };
+    let pools = pools_are_left(picture).then(|| format!("let the pools prepare their nodes for {to}, with one reboot each"));
     let switched = format!("the switch from {from} to {to}");
     let clean = format!("end the migration, remove the settings of {from}, delete namespace {}", from.namespace());
+    let clean = pools.as_ref().map_or(clean.clone(), |pools| format!("{pools}; then {clean}"));
     let switch = format!("switch the network from {from} to {to}, after gate switch-network and in a window if one is named");
     let reboot = format!("reboot each of the {count} nodes once");
     let wait = "wait until every pool has rolled out, and verify that every node is prepared".to_owned();
@@ -283,7 +315,7 @@ fn in_words(picture: &Picture, fates: &Fates<'_>, step: Step) -> (Vec<String>, V
             let settings = picture.old_settings.then(|| format!("remove the settings of {from}"));
             let namespace = picture.old_namespace.as_ref().map(|_| format!("delete namespace {}", from.namespace()));
             let done = vec![switched, format!("the reboot of all {count} nodes"), "ending the migration".to_owned()];
-            (done, [settings, namespace].into_iter().flatten().collect())
+            (done, [pools, settings, namespace].into_iter().flatten().collect())
         }
         Step::Done => (vec!["everything".to_owned()], vec!["wait until the cluster is healthy".to_owned()]),
     }

@@ -27,7 +27,7 @@ pub struct InferStep {
 pub enum Step {
     /// It is asked for, and not every node is prepared.
     Preparing,
-    /// Every node is prepared.
+    /// Ready for the switch: every node is prepared, or on the way back every pool is paused.
     Prepared,
     /// The plugin is switched, and not every node has rebooted since.
     Switched,

@@ -2,6 +2,8 @@
 
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
+use super::super::live::is_annotated;
+use super::super::operator::refusal;
 use super::super::prepared::{CheckPrepared, Configs, prepares, trouble};
 use super::super::reboot::{Boot, Daemon};
 use super::super::{CLUSTER, NetworkPlugin};
@@ -28,7 +30,7 @@ pub(super) struct Picture {
     /// `spec.migration.networkType` of the operator's object.
     pub(super) asked: String,
     /// Another kind of change that is under way.
-    pub(super) otherwise: Option<&'static str>,
+    pub(super) otherwise: Option<Otherwise>,
     /// What the network operator refuses, in its words.
     pub(super) refused: Option<String>,
     /// Whether the old plugin's settings are there.
@@ -47,6 +49,13 @@ pub(super) struct Picture {
     pub(super) unwell: Vec<String>,
 }
 
+/// A change of the network that is not an offline migration.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Otherwise {
+    Live,
+    Mtu,
+}
+
 /// A node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Seen {
@@ -54,6 +63,8 @@ pub(super) struct Seen {
     pub(super) control_plane: bool,
     /// Why it is not prepared for the new plugin, if it is not.
     pub(super) unprepared: Option<String>,
+    /// Whether the machine-config operator is giving it another configuration.
+    pub(super) is_updating: bool,
     /// Since when its host runs; or why that can't be told.
     pub(super) booted: Result<Timestamp, String>,
 }
@@ -89,12 +100,12 @@ pub(super) async fn take(
         applied: network.status.network_type.clone(),
         accepted: network.status.migration.network_type.clone(),
         asked: migration.network_type.clone(),
-        otherwise: match () {
-            () if migration.mode == "Live" => Some("a live migration"),
-            () if migration.mtu.is_some() || network.status.migration.mtu.is_some() => Some("a change of the MTU"),
-            () => None,
+        otherwise: if migration.mode == "Live" || is_annotated(&network) && migration.network_type.is_empty() {
+            Some(Otherwise::Live)
+        } else {
+            (migration.mtu.is_some() || network.status.migration.mtu.is_some()).then_some(Otherwise::Mtu)
         },
-        refused: operators.iter().find(|one| one.name() == "network").and_then(refusal),
+        refused: operators.iter().find(|one| one.name() == "network").and_then(refusal).map(|found| found.message.clone()),
         old_settings: match from {
             NetworkPlugin::OvnKubernetes => default.ovn.is_some(),
             NetworkPlugin::OpenShiftSdn => default.sdn.is_some(),
@@ -156,7 +167,13 @@ async fn seen(
         } else {
             Err("not asked".to_owned())
         };
-        all.push(Seen { boot, control_plane: node.is_control_plane(), unprepared: trouble(node, to, &configs), booted });
+        all.push(Seen {
+            boot,
+            control_plane: node.is_control_plane(),
+            unprepared: trouble(node, to, &configs),
+            is_updating: node.current_config() != node.desired_config(),
+            booted,
+        });
     }
     Ok(all)
 }
@@ -187,10 +204,6 @@ fn read_boot(text: &str, boot_id: &str) -> Result<Timestamp, String> {
         return Err("it rebooted just now".to_owned());
     }
     Ok(Timestamp::from_micros(seconds.saturating_mul(1_000_000)))
-}
-
-fn refusal(operator: &ClusterOperator) -> Option<String> {
-    operator.holds("Degraded").filter(|found| found.reason == "InvalidOperatorConfig").map(|found| found.message.clone())
 }
 
 fn unwell(operator: &ClusterOperator) -> Option<String> {

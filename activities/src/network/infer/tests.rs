@@ -1,5 +1,6 @@
 use super::*;
 use crate::ids::{NodeName, PoolName, RenderedConfig};
+use crate::network::NetworkPlugin;
 use crate::pool::PoolState;
 
 const SDN: &str = "OpenShiftSDN";
@@ -21,6 +22,7 @@ fn node(name: &str, unprepared: Option<&str>, booted: Result<Timestamp, String>)
         },
         control_plane: name.starts_with("master"),
         unprepared: unprepared.map(str::to_owned),
+        is_updating: false,
         booted,
     }
 }
@@ -129,7 +131,7 @@ fn what_is_mixed_or_contradicts_itself_is_refused_with_what_to_do() {
     check(before(), &|picture| picture.nodes[0].unprepared = None, &["1 of 2 nodes", "they are being rolled back", "oc get mcp"]);
     check(before(), &set(|picture| &mut picture.accepted, OVN), &["they are being rolled back"]);
     check(before(), &|picture| picture.nodes.clear(), &["no nodes"]);
-    check(prepared(), &|picture| picture.otherwise = Some("a live migration"), &["a live migration is in progress"]);
+    check(prepared(), &|picture| picture.otherwise = Some(Otherwise::Live), &["windlass adopt-procedure sdn-to-ovn --live"]);
     let refused = |picture: &mut Picture| picture.refused = Some("cannot change ServiceNetwork during migration.".to_owned());
     check(prepared(), &refused, &["cannot change ServiceNetwork", "oc get clusteroperator network"]);
     check(prepared(), &set(|picture| &mut picture.asked, "Calico"), &["a migration to Calico was requested"]);

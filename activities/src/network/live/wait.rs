@@ -1,0 +1,140 @@
+//! Waiting for a phase of a live migration: the operator's conditions decide, and the pools explain why it takes its time.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind};
+
+use super::super::operator::{NetworkApplied, OPERATOR_LOG};
+use super::super::{CLUSTER, NetworkPlugin};
+use super::phase::{LivePhase, is_in_progress};
+use super::{ANNOTATION, is_annotated};
+use crate::cluster::Cluster;
+use crate::condition::{Concern, Reason, Verdict, pool_rolled_out};
+use crate::ids::PoolName;
+use crate::requests::ASSUMED;
+use crate::snapshot::Snapshot;
+use crate::views::{ClusterNetwork, ClusterOperator, Conditions as _, View as _};
+use crate::wait::{Wait, wait_for};
+
+/// A phase takes from minutes to days.
+const PAUSE: Duration = Duration::from_secs(20);
+
+const SUBJECT: &str = "the network operator";
+
+/// Waits until the network operator has reached a phase.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitLivePhase {
+    /// The plugin before.
+    pub from: NetworkPlugin,
+    /// The plugin to migrate to.
+    pub to: NetworkPlugin,
+    /// The phase.
+    pub phase: LivePhase,
+}
+
+impl Activity for AwaitLivePhase {
+    const NAME: ActivityName = ActivityName::new("await-live-phase");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = NetworkApplied;
+
+    fn summary(&self) -> String {
+        format!("wait until {} (phase {} of {})", self.goal(), self.phase.number(), LivePhase::ALL.len())
+    }
+
+    fn assumed(&self) -> Option<NetworkApplied> {
+        Some(NetworkApplied { evidence: ASSUMED.to_owned() })
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<NetworkApplied, ActivityError> {
+        let (tell, told) = watch::channel(Reason::waiting(SUBJECT, "has not reported this phase yet"));
+        // Never met: it reports progress, and gives up when the API server stays away.
+        let explain = Box::pin(wait_for(&cx, Wait::default(), |snapshot| why_not_yet(told.borrow().clone(), snapshot)));
+        tokio::select! {
+            biased;
+            reached = self.follow(&cx, &tell) => reached?,
+            explained = explain => drop(explained?),
+        }
+        Ok(NetworkApplied { evidence: format!("the network operator reports that {}", self.goal()) })
+    }
+}
+
+impl AwaitLivePhase {
+    fn goal(&self) -> String {
+        let Self { from, to, phase } = self;
+        match phase {
+            LivePhase::Deployed => format!("{to} runs beside {from}"),
+            LivePhase::MtuReady => "every node has rebooted with an MTU for both plugins".to_owned(),
+            LivePhase::InUse => format!("every node has rebooted with {to} alone"),
+            LivePhase::Finished => format!("{from} is removed"),
+        }
+    }
+
+    async fn follow(&self, cx: &ActivityContext<Cluster>, tell: &watch::Sender<Reason>) -> Result<(), ActivityError> {
+        loop {
+            tell.send_replace(match self.pending(cx.world()).await {
+                Ok(None) => return Ok(()),
+                Ok(Some(reason)) => reason,
+                Err(error) if error.kind == FailureKind::Permanent => return Err(error),
+                // The control plane reboots twice.
+                Err(error) => Reason::waiting("the network's status", format!("can't be read: {error}")),
+            });
+            cx.sleep(PAUSE).await;
+        }
+    }
+
+    /// What the operator says of the phase; none once it is reached.
+    async fn pending(&self, cluster: &Cluster) -> Result<Option<Reason>, ActivityError> {
+        let network: ClusterNetwork = cluster.must_get(None, CLUSTER).await?;
+        if self.phase.is_reached(&network, self.to) {
+            return Ok(None);
+        }
+        if network.spec.network_type != self.to.name() || !is_annotated(&network) {
+            let message = format!(
+                "the live migration is no longer requested: it needs spec.networkType {} and the annotation {ANNOTATION}; \
+                 find out who changed them, and restore both with `oc edit network.config cluster`",
+                self.to.name()
+            );
+            return Err(ActivityError::permanent("taken-back", message));
+        }
+        if is_in_progress(&network) {
+            let says = network.condition(self.phase.condition()).map_or("nothing yet", |found| found.explanation());
+            return Ok(Some(Reason::waiting(SUBJECT, format!("reports: {says}"))));
+        }
+        let operator: ClusterOperator = cluster.must_get(None, "network").await?;
+        let Some(refused) = operator.holds("Degraded") else {
+            return Ok(Some(Reason::waiting(SUBJECT, "has not started the migration yet").look(OPERATOR_LOG.to_owned())));
+        };
+        let message = format!(
+            "{} ({}) The migration starts by itself once that is fixed; to withdraw it instead: `oc patch network.config cluster \
+             --type=merge -p '{{\"spec\":{{\"networkType\":\"{}\"}}}}'`",
+            refused.explanation(),
+            refused.reason,
+            self.from.name()
+        );
+        Err(ActivityError::permanent("refused-by-operator", message))
+    }
+}
+
+/// A migration that is under way continues by itself when its trouble is fixed, so trouble is shown and does not end the wait.
+fn why_not_yet(of_operator: Reason, snapshot: &Snapshot) -> Verdict {
+    let mut reasons = Vec::new();
+    let operator = snapshot.operators.values().find(|operator| operator.name() == "network");
+    if let Some(degraded) = operator.and_then(|operator| operator.holds("Degraded")) {
+        let what = format!("is degraded ({}): {}", degraded.reason, degraded.explanation());
+        reasons.push(Reason::waiting("operator network", what).since(degraded.since()).graded(Concern::Broken));
+    }
+    for pool in snapshot.pools.values() {
+        let name = PoolName::new(pool.name());
+        if pool.spec.paused {
+            let paused = Reason::waiting(format!("pool {name}"), "is paused, which holds up the migration");
+            reasons.push(paused.remedy("unpause it").graded(Concern::Broken));
+        } else {
+            reasons.extend_from_slice(pool_rolled_out(snapshot, &name, None).reasons());
+        }
+    }
+    reasons.push(of_operator);
+    Verdict::from_reasons(reasons, String::new)
+}

@@ -1,0 +1,111 @@
+//! The two ways to migrate a network, offline and live, side by side in a plan.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use windlass_activities::estimate::{Estimates, Spread};
+use windlass_activities::network::live::AwaitLivePhase;
+use windlass_activities::network::reboot::AwaitReboots;
+use windlass_activities::pool::{AwaitPool, PoolState};
+use windlass_engine::{Activity as _, Json};
+
+use crate::duration::in_words;
+use crate::foresight::{DAEMONS, MOVE, REBOOT_ALL};
+use crate::kuryr_to_ovn::KuryrMigration;
+use crate::network_migration::NetworkMigration;
+use crate::outline::activities;
+use crate::planning::{Findings, outage};
+
+/// One way to migrate this cluster.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Way {
+    /// `offline` or `live`.
+    pub name: &'static str,
+    /// Whether the plan is for this way.
+    pub planned: bool,
+    /// Whether it is the better one here: live, unless something blocks only that.
+    pub recommended: bool,
+    /// How long pods have no network, in one of two cases.
+    pub outage_seconds: u64,
+    /// How long the migration takes, in one of two cases.
+    pub p50_seconds: u64,
+    /// What blocks this way and not the other.
+    pub blockers: Vec<String>,
+}
+
+/// Compares the ways, given how long the planned one takes; empty where there is no choice.
+pub(crate) fn compare(found: &Findings<'_>, planned_seconds: u64) -> Vec<Way> {
+    let (Some(report), Some(input)) = (&found.draft.migration, migration_of(found.input)) else { return Vec::new() };
+    let Some(blockers) = report.ways.clone().filter(|_| !input.adopt) else { return Vec::new() };
+    // Both roll the pools out once. Then offline has its outage, and live a second rollout.
+    let outage = outage(found).map_or(REBOOT_ALL.p50_seconds + 2 * MOVE.p50_seconds, |(p50, _)| p50);
+    let only_live = rollout(found.estimates, &report.pools).p50_seconds + 2 * DAEMONS.p50_seconds;
+    let shared = planned_seconds.saturating_sub(if input.live { only_live } else { outage });
+    let prefers_live = blockers.live.is_empty();
+    vec![
+        Way {
+            name: "offline",
+            planned: !input.live,
+            recommended: !prefers_live,
+            outage_seconds: outage,
+            p50_seconds: shared + outage,
+            blockers: blockers.offline,
+        },
+        Way {
+            name: "live",
+            planned: input.live,
+            recommended: prefers_live,
+            outage_seconds: 0,
+            p50_seconds: shared + only_live,
+            blockers: blockers.live,
+        },
+    ]
+}
+
+/// The comparison as labelled lines.
+pub(crate) fn in_lines(ways: &[Way]) -> Vec<(&'static str, String)> {
+    let Some(better) = ways.iter().find(|way| way.recommended) else { return Vec::new() };
+    let time = |seconds: u64| in_words(Duration::from_secs(seconds.div_ceil(60) * 60));
+    let mut lines = Vec::new();
+    for way in ways {
+        let outage =
+            if way.outage_seconds == 0 { "no outage".to_owned() } else { format!("outage {}", time(way.outage_seconds)) };
+        let planned = if way.planned { " (this plan)" } else { "" };
+        lines.push((way.name, format!("about {}, {outage}{planned}", time(way.p50_seconds))));
+        lines.extend(way.blockers.iter().map(|blocker| (way.name, format!("blocked: {blocker}"))));
+    }
+    let advice = match (better.name, better.planned) {
+        ("live", true) => "live, which the vendor prefers",
+        ("live", false) => "live, which the vendor prefers: add --live",
+        (_, true) => "offline, because live is blocked",
+        (_, false) => "offline, unless you can resolve what blocks live: leave out --live",
+    };
+    lines.push(("recommended", advice.to_owned()));
+    lines.push(("support", "the vendor advises against automating this migration with scripts or tools".to_owned()));
+    lines
+}
+
+/// How often each node reboots in a migration; none for one that is taken over, whose nodes differ.
+pub(crate) fn reboots_per_node(found: &Findings<'_>) -> Option<usize> {
+    let pool = &found.draft.migration.as_ref()?.pools.first()?.name;
+    migration_of(found.input).filter(|input| !input.adopt)?;
+    let at_once = activities(found, AwaitReboots::NAME.as_str()).count();
+    let rollouts = activities(found, AwaitPool::NAME.as_str())
+        .filter(|asked| asked.input.to().is_ok_and(|wait: AwaitPool| wait.pool == *pool))
+        .count();
+    let live = activities(found, AwaitLivePhase::NAME.as_str())
+        .filter(|asked| asked.input.to().is_ok_and(|wait: AwaitLivePhase| wait.phase.reboots()))
+        .count();
+    Some(at_once + rollouts + live)
+}
+
+/// All pools roll out, counted one after the other as in the steps of a plan.
+pub(crate) fn rollout(estimates: &Estimates, pools: &[PoolState]) -> Spread {
+    let each = || pools.iter().filter(|pool| pool.nodes > 0).map(|pool| estimates.pool(pool.nodes, &pool.max_unavailable));
+    Spread { p50_seconds: each().map(|pool| pool.p50_seconds).sum(), p90_seconds: each().map(|pool| pool.p90_seconds).sum() }
+}
+
+/// The migration in the input of a run, if it has one.
+pub(crate) fn migration_of(input: &Json) -> Option<NetworkMigration> {
+    input.to().or_else(|_| input.to().map(|kuryr: KuryrMigration| kuryr.migration)).ok()
+}

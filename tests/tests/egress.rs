@@ -1,18 +1,24 @@
 //! Egress IPs, egress firewalls and multicast through a migration of the network: what comes over, what is left behind, what is lost.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use windlass_activities::network::check::MigrationReport;
 use windlass_engine::Event;
 use windlass_engine::control::What;
 use windlass_sim::hazards;
-use windlass_sim::store::resources::{EGRESSFIREWALLS, EGRESSIPS, EGRESSNETWORKPOLICIES, NAMESPACES, NETNAMESPACES};
+use windlass_sim::store::resources::{
+    EGRESSFIREWALLS, EGRESSIPS, EGRESSNETWORKPOLICIES, HOSTSUBNETS, NAMESPACES, NETNAMESPACES, NETWORKS_OPERATOR,
+};
 use windlass_sim::store::{Resource, Store};
-use windlass_sim::{ClusterShape, Scenario, shape::NetworkPlugin};
+use windlass_sim::{
+    ClusterShape, Scenario,
+    shape::{NetworkPlugin, Platform},
+};
 use windlass_tests::{Ending, Stage, on_paused_time};
 
-const GATES: [&str; 2] = ["prepare-nodes", "switch-network"];
+const GATES: [&str; 3] = ["etcd-backup", "prepare-nodes", "switch-network"];
 const ALL: &str = "migrated: 3 egress IPs, 2 egress firewalls, multicast in 1 namespace";
 
 fn shape(network: NetworkPlugin) -> ClusterShape {
@@ -50,6 +56,13 @@ fn names(objects: &[Arc<Value>]) -> Vec<&str> {
     objects.iter().filter_map(|object| object["metadata"]["name"].as_str()).collect()
 }
 
+/// The objects in the copy that a result names.
+fn copied(result: &str) -> Vec<Value> {
+    let path = result.split("copy of the network's configuration: ").nth(1).and_then(|rest| rest.split(" (sha256").next());
+    let text = std::fs::read_to_string(path.expect("a copy")).expect("it is there");
+    serde_json::from_str::<Value>(&text).expect("it is JSON")["items"].as_array().expect("items").clone()
+}
+
 /// The copy is all there is of them once the migration is ended.
 ///
 /// Seen to fail with the objects of the other plugin copied.
@@ -62,13 +75,7 @@ fn all_comes_over_to_ovn_kubernetes_and_a_copy_stays() {
         let store = stage.sim.store();
         assert_eq!(names(&store.list(&EGRESSIPS)), ["egressip-billing", "egressip-mail"]);
         assert_eq!((store.list(&EGRESSNETWORKPOLICIES).len(), store.list(&NETNAMESPACES).len()), (0, 0));
-        let path = result
-            .split("copy of the network's configuration: ")
-            .nth(1)
-            .and_then(|rest| rest.split(" (sha256").next())
-            .expect("a copy");
-        let copy: Value = serde_json::from_str(&std::fs::read_to_string(path).expect("it is there")).expect("it is JSON");
-        let items = copy["items"].as_array().expect("items");
+        let items = copied(&result);
         let policy = |item: &&Value| item["kind"] == "EgressNetworkPolicy" && item["metadata"]["namespace"] == "mail";
         let policy = items.iter().find(policy).expect("the policy");
         assert_eq!(Some(&policy["spec"]["egress"]), rules(store, &EGRESSFIREWALLS, "mail").as_ref());
@@ -157,5 +164,74 @@ fn who_rejects_to_go_on_keeps_the_migration_open() {
         let store = stage.sim.store();
         assert!(store.get(&NAMESPACES, None, "openshift-sdn").is_some() && !store.list(&EGRESSNETWORKPOLICIES).is_empty());
         assert!(stage.state().expect("it is on record").held.contains_key("network-migration"));
+    });
+}
+
+/// A cluster on 4.14 whose nodes were prepared by hand.
+async fn prepared(egress: bool) -> Stage {
+    let shape = ClusterShape { egress, ..shape(NetworkPlugin::Sdn) }.with_version("4.14.20");
+    let stage = Stage::new("sdn-to-ovn", shape, Scenario::default());
+    let request = |operator: &mut Value| operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
+    stage.sim.store().modify(&NETWORKS_OPERATOR, None, "cluster", request).expect("it is there");
+    stage.sim.clock().sleep(Duration::from_secs(3 * 3600)).await;
+    stage
+}
+
+/// upstream: egress-ips-moved-early
+#[test]
+fn moved_egress_ips_forbid_a_revert_and_are_compared_and_copied_on_adoption() {
+    on_paused_time(async {
+        let stage = prepared(true).await;
+        let blockers = stage.blockers(&json!({})).await.expect("a plan").join("\n");
+        assert!(blockers.contains("10.0.200.3") && blockers.contains("windlass adopt-procedure sdn-to-ovn"), "{blockers}");
+        stage.start(&json!({"adopt": true}), &GATES.map(str::to_owned), None, None).await.expect("the stage works");
+        stage.approve("adopt").await.expect("an open gate");
+        let result = result(&stage);
+        assert!(result.contains(ALL), "{result}");
+        let items = copied(&result);
+        assert!(["EgressIP", "NetNamespace"].iter().all(|kind| items.iter().any(|item| item["kind"] == *kind)));
+    });
+}
+
+#[test]
+fn a_revert_is_offered_without_egress_ips_and_checked_again_after_the_gate() {
+    on_paused_time(async {
+        let stage = prepared(false).await;
+        stage.start(&json!({}), &GATES.map(str::to_owned), None, None).await.expect("the stage works");
+        assert_eq!(stage.ending(), Ending::AtGates(vec!["take-back-migration".to_owned()]));
+        let late = json!({"metadata": {"name": "late"}, "spec": {"egressIPs": ["10.0.200.9"], "namespaceSelector": {}}});
+        stage.sim.store().create(&EGRESSIPS, late).expect("it is not there");
+        stage.approve("take-back-migration").await.expect("an open gate");
+        assert!(stage.last_failure().contains("10.0.200.9"), "{:?}", stage.ending());
+        assert_eq!(names(&stage.sim.store().list(&EGRESSIPS)), ["late"]);
+    });
+}
+
+/// upstream: egress-ranges-on-rollback
+#[test]
+fn egress_ips_that_no_node_may_host_are_not_called_migrated() {
+    on_paused_time(async {
+        let shape = ClusterShape { platform: Platform::BareMetal, ..shape(NetworkPlugin::Ovn) };
+        let stage = migrate("ovn-to-sdn", shape.with_version("4.14.20"), json!({})).await;
+        let warnings = report(&stage).warnings.join("\n");
+        assert!(warnings.contains("egress IPs will not work after the switch: "), "{warnings}");
+        assert_eq!(stage.ending(), Ending::AtGates(vec!["egress-differs".to_owned()]), "{}", stage.last_failure());
+        assert!(stage.question("egress-differs").contains("mail has the egress IP 10.0.200.3, but no node may host it"));
+        let assign = |host: &mut Value| host["egressCIDRs"] = json!(["10.0.200.0/24"]);
+        stage.sim.store().modify(&HOSTSUBNETS, None, "worker-0", assign).expect("it is there");
+        stage.approve("egress-differs").await.expect("an open gate");
+        assert!(result(&stage).contains(ALL));
+    });
+}
+
+#[test]
+fn a_live_plan_names_what_is_disabled_in_between() {
+    on_paused_time(async {
+        let stage = Stage::new("sdn-to-ovn", shape(NetworkPlugin::Sdn), Scenario::default());
+        let plan = stage.plan(&json!({"live": true})).await.expect("a plan");
+        let warnings = plan.warnings.join("\n");
+        assert_eq!(plan.blockers, [""; 0]);
+        assert!(warnings.contains("egress IPs are disabled until the live migration ends, in billing, mail"), "{warnings}");
+        assert!(warnings.contains("multicast is disabled") && !warnings.contains("preparation of the nodes"), "{warnings}");
     });
 }

@@ -75,7 +75,7 @@ async fn wrong(number: u8, comes: &Comes) -> Option<String> {
         return (!told).then(|| format!("F{number}: the plan warns of {:?}, and refuses {:?}", plan.warnings, plan.blockers));
     }
     let planned = plan.blockers.join("\n");
-    let approvals = ["prepare-nodes", "switch-network", "clean-up-kuryr"].map(str::to_owned);
+    let approvals = ["etcd-backup", "prepare-nodes", "switch-network", "clean-up-kuryr"].map(str::to_owned);
     stage.start(&input, &approvals, None, None).await.expect("the stage works");
     if let AsksLate(gate, parts) = comes {
         return asks_late(number, &stage, gate, parts).await;

@@ -28,6 +28,11 @@ const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
     ("list machineosconfigs", "a pool that is still paused when the run ends"),
     ("list mutatingwebhook", "every preflight; the simulated server has no such type"),
     ("list validatingwebhook", "every preflight; the simulated server has no such type"),
+    ("list featuregates", "the check of a migration; the simulated server has no such type"),
+    ("list network-attachment-definitions", "the check of a migration; the simulated server has no such type"),
+    ("list sriovnetworknodestates", "the check of a migration; the simulated server has no such type"),
+    ("list ptpconfigs", "the check of a migration; the simulated server has no such type"),
+    ("list clusterroles", "the check of a migration; the simulated server has no such type"),
     ("get nodenetworkconfigurationpolicies", "a host policy that manages the default route"),
     ("delete nodenetworkconfigurationpolicies", "a host policy that manages the default route"),
 ];
@@ -153,7 +158,21 @@ async fn the_roles_of_changes_of_members_are_what_they_use() {
     }
 }
 
-const MIGRATION_GATES: [&str; 4] = ["adopt", "prepare-nodes", "switch-network", "clean-up-kuryr"];
+#[tokio::test(start_paused = true)]
+async fn the_roles_follow_kube_ovn_into_its_namespace() {
+    let kube_ovn = KubeOvnShape { namespace: "fabric".to_owned(), ..KubeOvnShape::default() };
+    let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
+    let mut all = used(shape, "ovn-central-remove", json!({"node": "control-plane-2"}), &["kick-control-plane-2"]).await;
+    // The default namespace is tried first, and may be forbidden.
+    all.retain(|access| describe(access) != "get deployments.apps kube-system/ovn-central");
+    // RBAC takes the name of a list from its field selector; the audit only has names in paths.
+    let search = Access { verb: "list".to_owned(), resource: "deployments.apps".to_owned(), namespace: None, name: None };
+    assert!(all.remove(&search));
+    all.insert(Access { name: Some("ovn-central".to_owned()), ..search });
+    compare("ovn-central-remove --kube-ovn-namespace fabric", &all);
+}
+
+const MIGRATION_GATES: [&str; 5] = ["adopt", "etcd-backup", "prepare-nodes", "switch-network", "clean-up-kuryr"];
 
 #[tokio::test(start_paused = true)]
 async fn the_roles_of_migrations_are_what_they_use() {
@@ -164,6 +183,10 @@ async fn the_roles_of_migrations_are_what_they_use() {
     all.extend(used(ClusterShape::default(), "sdn-to-ovn", json!({"adopt": true}), &MIGRATION_GATES).await);
     compare("sdn-to-ovn --with adopt-procedure", &all);
     compare("ovn-to-sdn", &used(on(NetworkPlugin::Ovn), "ovn-to-sdn", json!({}), &MIGRATION_GATES).await);
+    let live = used(on(NetworkPlugin::Sdn), "sdn-to-ovn", json!({"live": true}), &["etcd-backup", "start-live-migration"]).await;
+    let granted = granted("sdn-to-ovn --with live");
+    assert_eq!(live.iter().find(|request| !granted.iter().any(|grant| allows(grant, request))), None);
+    assert!(granted.iter().all(|grant| grant.resource != "pods/exec"), "a live migration needs no root on the nodes");
     let proof = by_openstack(to_ovn());
     compare("sdn-to-ovn --with openstack", &used(proof.shape, "sdn-to-ovn", proof.input, &MIGRATION_GATES).await);
     let by_ssh = json!({"reboot_by": {"ssh": {"user": "core"}}});

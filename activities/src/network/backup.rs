@@ -19,6 +19,7 @@ pub struct BackUpNetwork {
     /// The run's own folder under [`Cluster::files`]; made if it is not there, 0700.
     pub folder: String,
     /// The plugin whose egress IPs and egress firewalls are copied, too: once the migration is ended, its objects are deleted.
+    /// While a migration is requested, the other plugin's are copied as well, because the operator may have moved some.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress_of: Option<NetworkPlugin>,
 }
@@ -67,11 +68,15 @@ impl Activity for BackUpNetwork {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NetworkCopy, ActivityError> {
         let config: WholeConfig = cx.world().must_get(None, CLUSTER).await?;
         let operator: WholeOperator = cx.world().must_get(None, CLUSTER).await?;
+        let is_migrating = operator.rest.get("spec").is_some_and(|spec| spec["migration"].is_object());
+        let plugins =
+            NetworkPlugin::ALL.into_iter().filter(|plugin| self.egress_of.is_some_and(|old| old == *plugin || is_migrating));
+        let kinds: Vec<_> = plugins.flat_map(EgressObjects::kinds).collect();
         let mut items = vec![
             object("config.openshift.io/v1", &config.metadata, config.rest),
             object("operator.openshift.io/v1", &operator.metadata, operator.rest),
         ];
-        for (api_version, plural, kind) in self.egress_of.into_iter().flat_map(EgressObjects::kinds) {
+        for (api_version, plural, kind) in kinds {
             let take = |mut object: Value| {
                 object["apiVersion"] = json!(api_version);
                 object["kind"] = json!(kind);

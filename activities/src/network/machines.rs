@@ -6,8 +6,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use serde::Deserialize;
 
-use super::settings::GENEVE_OVERHEAD;
-use crate::views::{ConfigMap, HostRoute, Node, NodeNetworkState, View as _};
+use crate::views::{ConfigMap, HostInterface, HostRoute, Node, NodeNetworkState, View as _};
 
 /// Where the installer left its own configuration.
 pub(super) const INSTALL_CONFIG: (&str, &str) = ("kube-system", "cluster-config-v1");
@@ -53,28 +52,32 @@ pub(super) fn ranges(installed: Option<&ConfigMap>, nodes: &[Node]) -> Vec<IpNet
 
 /// The largest packet of each host's way out, by the names of those that share it; none where nothing tells of the hosts' interfaces.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct Packets(BTreeMap<u32, Vec<String>>);
+pub(super) struct Packets {
+    sizes: BTreeMap<u32, Vec<String>>,
+    /// What the new plugin adds to each packet.
+    overhead: u32,
+}
 
 impl Packets {
-    pub(super) fn of(states: &[NodeNetworkState]) -> Self {
+    pub(super) fn of(states: &[NodeNetworkState], overhead: u32) -> Self {
         let mut sizes: BTreeMap<u32, Vec<String>> = BTreeMap::new();
         for state in states {
-            if let Some(size) = way_out(state) {
+            if let Some(size) = default_interface(state).and_then(|interface| interface.mtu) {
                 sizes.entry(size).or_default().push(state.name().to_owned());
             }
         }
-        Self(sizes)
+        Self { sizes, overhead }
     }
 
-    pub(super) fn is_known(&self) -> bool {
-        !self.0.is_empty()
+    pub(super) fn smallest(&self) -> Option<u32> {
+        self.sizes.keys().next().copied()
     }
 
     /// Every host that packets of this size, and what the tunnels add, do not fit.
     pub(super) fn troubles(&self, wished: u32) -> Vec<String> {
-        let too_small = self.0.iter().filter(|(size, _)| wished + GENEVE_OVERHEAD > **size);
+        let too_small = self.sizes.iter().filter(|(size, _)| wished + self.overhead > **size);
         let trouble = |(size, hosts): (&u32, &Vec<String>)| {
-            let most = size.saturating_sub(GENEVE_OVERHEAD);
+            let most = size.saturating_sub(self.overhead);
             format!(
                 "an MTU of {wished} is too large for {}: its interface with the default route has {size}, which leaves {most}; \
                  plan again with --mtu {most}",
@@ -86,8 +89,8 @@ impl Packets {
 
     /// That the operator would take the size of whichever host it looks at, where no other is named.
     pub(super) fn unequal(&self) -> Option<String> {
-        let ((least, hosts), (most, _)) = (self.0.first_key_value()?, self.0.last_key_value()?);
-        let named = least.saturating_sub(GENEVE_OVERHEAD);
+        let ((least, hosts), (most, _)) = (self.sizes.first_key_value()?, self.sizes.last_key_value()?);
+        let named = least.saturating_sub(self.overhead);
         (least != most).then(|| {
             format!(
                 "the hosts have different MTUs: {} has {least}, others up to {most}; the operator uses the MTU of just one of \
@@ -98,12 +101,17 @@ impl Packets {
     }
 }
 
-/// The packet size of the interface by which a host reaches everything else.
-fn way_out(state: &NodeNetworkState) -> Option<u32> {
+/// Whether it is a default route of the main table, which nmstate calls 254 or 0.
+pub(super) fn is_default(route: &HostRoute) -> bool {
+    matches!(route.destination.as_str(), "0.0.0.0/0" | "::/0") && matches!(route.table_id, 0 | 254)
+}
+
+/// The interface by which a host reaches everything else.
+pub(super) fn default_interface(state: &NodeNetworkState) -> Option<&HostInterface> {
     let current = &state.status.current_state;
-    let is_default = |route: &&HostRoute| matches!(route.destination.as_str(), "0.0.0.0/0" | "::/0");
-    let route = current.routes.running.iter().filter(is_default).min_by_key(|route| route.metric)?;
-    current.interfaces.iter().find(|interface| interface.name == route.next_hop_interface)?.mtu
+    let route = current.routes.running.iter().filter(|route| is_default(route)).min_by_key(|route| route.metric)?;
+    // An Open vSwitch bridge has the same name as its interface.
+    current.interfaces.iter().find(|interface| interface.name == route.next_hop_interface && interface.kind != "ovs-bridge")
 }
 
 fn some(hosts: &[String]) -> String {
@@ -154,7 +162,7 @@ mod tests {
     /// Seen to fail with: any interface taken for the one with the default route; the tunnels' share left out.
     #[test]
     fn the_smallest_way_out_decides_and_is_named() {
-        let packets = Packets::of(&[host("a", 1500), host("b", 9001), host("c", 9001)]);
+        let packets = Packets::of(&[host("a", 1500), host("b", 9001), host("c", 9001)], 100);
         assert_eq!(packets.troubles(1400), Vec::<String>::new());
         let [small] = packets.troubles(1401).try_into().unwrap();
         assert!(
@@ -163,8 +171,8 @@ mod tests {
         );
         assert_eq!(packets.troubles(8950).len(), 2);
         assert!(packets.unequal().unwrap().starts_with("the hosts have different MTUs: a has 1500, others up to 9001"));
-        assert_eq!(Packets::of(&[host("a", 1500), host("b", 1500)]).unequal(), None);
+        assert_eq!(Packets::of(&[host("a", 1500), host("b", 1500)], 100).unequal(), None);
         let mute = [state("a", &json!([{"name": "eth0"}]), &json!([])), state("b", &Value::Null, &Value::Null)];
-        assert!(!Packets::of(&mute).is_known());
+        assert_eq!(Packets::of(&mute, 100).smallest(), None);
     }
 }

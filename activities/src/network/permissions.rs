@@ -2,11 +2,12 @@ use windlass_engine::Activity as _;
 
 use super::NetworkPlugin;
 use super::backup::BackUpNetwork;
-use super::check::CheckMigration;
+use super::check::{CheckMigration, PROBED_MTU};
 use super::egress::AwaitEgress;
 use super::infer::InferStep;
+use super::live::{AwaitLivePhase, EndLiveMigration, StartLiveMigration};
 use super::machines::INSTALL_CONFIG;
-use super::operator::{AwaitNetworkOperator, EndMigration, PrepareMigration};
+use super::operator::{AwaitNetworkOperator, ConfigurePlugin, EndMigration, PrepareMigration};
 use super::policies::{BackUpHostPolicies, DeleteHostPolicy};
 use super::prepared::CheckPrepared;
 use super::reboot::{ArmReboot, AwaitReboots, CheckLogins, CheckServers, ReadBoots, ReadServers, RebootServer};
@@ -47,6 +48,22 @@ const CHECK: [Permission; 11] = [
     // Egress router pods, wherever they are.
     on("list", "", "pods"),
 ];
+const FEATURE_GATES: Permission = on("list", CONFIG, "featuregates");
+/// Without one of these, or of the next two lists, the check warns that it skipped the subject.
+const CHECK_OPTIONAL: [Permission; 4] = [
+    within(PROBED_MTU.0, "get", "", "configmaps").named(PROBED_MTU.1),
+    on("list", "admissionregistration.k8s.io", "mutatingwebhookconfigurations"),
+    on("list", "admissionregistration.k8s.io", "validatingwebhookconfigurations"),
+    FEATURE_GATES,
+];
+const CHECK_TO_OVN: [Permission; 4] = [
+    on("list", "k8s.cni.cncf.io", "network-attachment-definitions"),
+    on("list", "sriovnetwork.openshift.io", "sriovnetworknodestates"),
+    on("list", "ptp.openshift.io", "ptpconfigs"),
+    on("list", "networking.k8s.io", "networkpolicies"),
+];
+const CHECK_FROM_SDN: [Permission; 2] =
+    [within("openshift-sdn", "list", "apps", "daemonsets"), on("list", "rbac.authorization.k8s.io", "clusterroles")];
 const INFER: [Permission; 8] = [
     READ_CONFIG,
     READ_OPERATOR,
@@ -68,16 +85,17 @@ const ARM: [Permission; 5] = [
 
 /// The permissions that an activity of this family needs in the cluster; in the cloud under it servers are read and rebooted.
 pub(crate) fn needed_by(activity: &str) -> Option<Vec<Permission>> {
-    let table: [(_, &[&[Permission]]); 24] = [
+    let table: [(_, &[&[Permission]]); _] = [
         (BackUpNetwork::NAME, &[&[READ_CONFIG, READ_OPERATOR], &EGRESS]),
-        (CheckMigration::NAME, &[&CHECK, &EGRESS]),
+        (CheckMigration::NAME, &[&CHECK, &EGRESS, &CHECK_OPTIONAL, &CHECK_TO_OVN, &CHECK_FROM_SDN]),
         (AwaitEgress::NAME, &[&EGRESS]),
         (InferStep::NAME, &[&INFER, &ARM]),
-        (PrepareMigration::NAME, &[&[READ_OPERATOR, PATCH_OPERATOR]]),
-        (
-            EndMigration::NAME,
-            &[&[READ_CONFIG, READ_OPERATOR, PATCH_OPERATOR, on("get", CONFIG, "clusterversions").named("version")]],
-        ),
+        (PrepareMigration::NAME, &[&[READ_OPERATOR, PATCH_OPERATOR, on("list", MACHINE_CONFIG, "machineconfigpools")]]),
+        (ConfigurePlugin::NAME, &[&[READ_OPERATOR, PATCH_OPERATOR]]),
+        (StartLiveMigration::NAME, &[&[READ_CONFIG, READ_OPERATOR, PATCH_CONFIG]]),
+        (AwaitLivePhase::NAME, &[&[READ_CONFIG, on("get", CONFIG, "clusteroperators").named("network")], &WAIT]),
+        (EndLiveMigration::NAME, &[&[READ_CONFIG, PATCH_CONFIG]]),
+        (EndMigration::NAME, &[&[READ_CONFIG, READ_OPERATOR, PATCH_OPERATOR], &EGRESS]),
         (AwaitNetworkOperator::NAME, &[&[READ_CONFIG, on("get", CONFIG, "clusteroperators").named("network")]]),
         (BackUpHostPolicies::NAME, &[&[READ_POLICY]]),
         (DeleteHostPolicy::NAME, &[&[READ_POLICY, on("delete", "nmstate.io", POLICIES)]]),
@@ -111,6 +129,9 @@ pub fn narrowed(permission: Permission, from: NetworkPlugin, to: NetworkPlugin) 
         ("get", "daemonsets", None) => vec![daemons(from), daemons(to)],
         // Kuryr has no egress objects to compare.
         _ if from == NetworkPlugin::Kuryr && EGRESS.contains(&permission) => Vec::new(),
+        _ if from == NetworkPlugin::Kuryr && permission == FEATURE_GATES => Vec::new(),
+        _ if from == NetworkPlugin::OvnKubernetes && CHECK_TO_OVN.contains(&permission) => Vec::new(),
+        _ if from != NetworkPlugin::OpenShiftSdn && CHECK_FROM_SDN.contains(&permission) => Vec::new(),
         _ => vec![permission],
     }
 }

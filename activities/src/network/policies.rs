@@ -38,7 +38,7 @@ pub(super) fn in_the_way(policies: &[NodeNetworkPolicy], states: &[NodeNetworkSt
 }
 
 /// The interfaces with a default route on any host, and those below them: the ports of a bond or a bridge, the base of a VLAN.
-fn taken_interfaces(states: &[NodeNetworkState]) -> BTreeSet<&str> {
+pub(super) fn taken_interfaces(states: &[NodeNetworkState]) -> BTreeSet<&str> {
     let mut taken = BTreeSet::new();
     for state in states.iter().map(|state| &state.status.current_state) {
         let routes = state.routes.running.iter().filter(|route| ["0.0.0.0/0", "::/0"].contains(&route.destination.as_str()));

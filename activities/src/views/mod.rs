@@ -46,7 +46,7 @@ pub use egress::{
 };
 pub use kuryr::{
     CloudId, KuryrLoadBalancer, KuryrLoadBalancerStatus, KuryrNetwork, KuryrNetworkPolicy, KuryrNetworkPolicyStatus,
-    KuryrNetworkStatus, KuryrPort, NetworkPolicy,
+    KuryrNetworkStatus, KuryrPort, KuryrPublicIp, NetworkPolicy,
 };
 pub use layered::{
     BareMetalHost, BareMetalHostSpec, CephCluster, CephClusterStatus, CephHealth, EtcdOperator, EtcdOperatorStatus,
@@ -56,9 +56,10 @@ pub use layered::{
 pub use machine::{Machine, MachineHealthCheck, MachineHealthCheckSpec, MachineStatus, NodeRef};
 pub use mirror::{ContentSourcePolicy, ContentSourceSpec, DigestMirrorSet, DigestMirrorSpec, MirrorRule};
 pub use network::{
-    ClusterNetwork, ClusterNetworkSpec, ClusterNetworkState, DefaultNetwork, DesiredState, HostInterface, HostNetwork, HostRoute,
-    HostRoutes, Ignition, MachineConfig, MachineConfigSpec, Migration, MigrationFeatures, NetworkOperator, NetworkOperatorSpec,
-    NodeNetworkPolicy, NodeNetworkPolicySpec, NodeNetworkState, NodeNetworkStatus, OvnConfig, PodRange, SdnConfig, Systemd, Unit,
+    ClusterNetwork, ClusterNetworkSpec, ClusterNetworkState, DefaultNetwork, DesiredState, GatewayConfig, GatewaySubnet,
+    HostAddress, HostAddresses, HostInterface, HostNetwork, HostRoute, HostRoutes, Ignition, MachineConfig, MachineConfigSpec,
+    Migration, MigrationFeatures, NetworkOperator, NetworkOperatorSpec, NodeNetworkPolicy, NodeNetworkPolicySpec,
+    NodeNetworkState, NodeNetworkStatus, OvnConfig, OvnSubnets, PodRange, SdnConfig, Systemd, Unit,
 };
 pub use node::{Node, NodeAddress, NodeInfo, NodeSpec, NodeStatus, Taint};
 pub use operator::{ClusterOperator, ClusterOperatorStatus, OperandVersion};

@@ -53,6 +53,9 @@ pub struct ClusterNetworkState {
     /// The largest packet of a pod.
     #[serde(rename = "clusterNetworkMTU", deserialize_with = "super::nullable")]
     pub mtu: u32,
+    /// The phases of a live migration.
+    #[serde(deserialize_with = "super::nullable")]
+    pub conditions: Vec<super::Condition>,
     /// The migration that the operator accepted.
     #[serde(deserialize_with = "super::nullable")]
     pub migration: Migration,
@@ -164,6 +167,64 @@ pub struct OvnConfig {
     /// Its own IPv6 addresses, `fd98::/64` if it is not set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub v6_internal_subnet: Option<String>,
+    /// Its own IPv4 ranges, from 4.14 on.
+    #[serde(deserialize_with = "super::nullable")]
+    pub ipv4: OvnSubnets,
+    /// Its own IPv6 ranges, from 4.14 on.
+    #[serde(deserialize_with = "super::nullable")]
+    pub ipv6: OvnSubnets,
+    /// How pods' traffic leaves a node.
+    #[serde(deserialize_with = "super::nullable")]
+    pub gateway_config: GatewayConfig,
+    /// IPsec; without a mode it is enabled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ipsec_config: Option<serde_json::Value>,
+}
+
+impl OvnConfig {
+    /// Whether traffic between pods is encrypted.
+    pub fn encrypts(&self) -> bool {
+        self.ipsec_config.as_ref().is_some_and(|ipsec| matches!(ipsec["mode"].as_str(), None | Some("" | "Full")))
+    }
+}
+
+/// OVN-Kubernetes' own ranges of one IP family; empty for the default.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct OvnSubnets {
+    /// Between its routers.
+    #[serde(deserialize_with = "super::nullable")]
+    pub internal_join_subnet: String,
+    /// Between nodes.
+    #[serde(deserialize_with = "super::nullable")]
+    pub internal_transit_switch_subnet: String,
+}
+
+/// How pods' traffic leaves a node.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct GatewayConfig {
+    /// Whether it follows the host's routes.
+    #[serde(deserialize_with = "super::nullable")]
+    pub routing_via_host: bool,
+    /// `Global`, or `Restricted`, the default from 4.14 on.
+    #[serde(deserialize_with = "super::nullable")]
+    pub ip_forwarding: String,
+    /// The gateway's IPv4 range.
+    #[serde(deserialize_with = "super::nullable")]
+    pub ipv4: GatewaySubnet,
+    /// The gateway's IPv6 range.
+    #[serde(deserialize_with = "super::nullable")]
+    pub ipv6: GatewaySubnet,
+}
+
+/// The gateway's range of one IP family; empty for the default.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct GatewaySubnet {
+    /// Between the gateway and its host.
+    #[serde(deserialize_with = "super::nullable")]
+    pub internal_masquerade_subnet: String,
 }
 
 /// A machine configuration: the units that systemd starts.
@@ -267,6 +328,14 @@ pub struct HostInterface {
     /// What a VLAN is on.
     #[serde(deserialize_with = "super::nullable")]
     pub vlan: VlanBase,
+    /// Its IPv4 configuration.
+    #[serde(deserialize_with = "unless_template")]
+    pub ipv4: HostAddresses,
+}
+
+/// A policy may have a template (`{{ capture… }}`) in place of the addresses.
+fn unless_template<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<HostAddresses, D::Error> {
+    serde_json::Value::deserialize(deserializer).map(|value| serde_json::from_value(value).unwrap_or_default())
 }
 
 impl HostInterface {
@@ -276,6 +345,24 @@ impl HostInterface {
         let bridged = self.bridge.port.iter().map(|port| port.name.as_str());
         bonded.chain(bridged).chain(Some(self.vlan.base_iface.as_str()).filter(|base| !base.is_empty()))
     }
+}
+
+/// The IP configuration of an interface.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct HostAddresses {
+    /// Its addresses.
+    #[serde(deserialize_with = "super::nullable")]
+    pub address: Vec<HostAddress>,
+}
+
+/// An address of an interface.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct HostAddress {
+    /// Without the prefix length.
+    #[serde(deserialize_with = "super::nullable")]
+    pub ip: String,
 }
 
 /// The ports of a bond.
@@ -364,6 +451,12 @@ pub struct HostRoute {
     /// The interface that it leads out by.
     #[serde(deserialize_with = "super::nullable")]
     pub next_hop_interface: String,
+    /// The gateway; empty or all zeros for none.
+    #[serde(deserialize_with = "super::nullable")]
+    pub next_hop_address: String,
+    /// The routing table.
+    #[serde(deserialize_with = "super::nullable")]
+    pub table_id: u32,
     /// The smaller one wins.
     #[serde(deserialize_with = "super::nullable")]
     pub metric: i64,

@@ -51,6 +51,9 @@ pub struct Webhook {
     /// `Fail`, which is the default, or `Ignore`.
     #[serde(deserialize_with = "super::nullable")]
     pub failure_policy: String,
+    /// How long the API server waits for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeout_seconds: Option<u32>,
     /// Who is asked.
     #[serde(deserialize_with = "super::nullable")]
     pub client_config: WebhookClient,

@@ -46,8 +46,7 @@ impl Activity for AwaitEgress {
         let limit = Duration::from_secs(u64::from(self.minutes) * 60);
         let begun = cx.now();
         loop {
-            let now = EgressObjects::read(cx.world(), self.plugin).await?.egress().unwrap_or_default();
-            let astray = self.expected.astray(&now);
+            let astray = EgressObjects::read(cx.world(), self.plugin).await?.astray(&self.expected);
             if astray.is_empty() || cx.now().since(begun) >= limit {
                 return Ok(EgressSeen { astray });
             }

@@ -22,6 +22,7 @@ use crate::views::{EgressRule, EgressRules};
 use ovn::OvnEgress;
 use sdn::SdnEgress;
 
+pub(super) use ovn::ranges_unknown;
 pub(super) use sdn::egress_routers;
 
 /// A firewall may have thousands of rules, and a record of the journal 4 MiB: so many are kept in words, the others as a digest.
@@ -29,6 +30,9 @@ const MOST_RULES: usize = 50;
 
 /// How many namespaces or nodes a line names.
 const NAMED: usize = 6;
+
+/// Lets a node of OpenShift SDN host egress IPs.
+const ASSIGN_RANGE: &str = r#"`oc patch hostsubnet NODE --type=merge -p '{"egressCIDRs":["CIDR"]}'`"#;
 
 /// What is settled about the traffic that leaves the cluster, by namespace.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -61,6 +65,58 @@ impl EgressObjects {
             NetworkPlugin::OpenShiftSdn => Self::Sdn(SdnEgress::read(cluster).await?),
             NetworkPlugin::OvnKubernetes => Self::Ovn(OvnEgress::read(cluster).await?),
             NetworkPlugin::Kuryr => Self::None,
+        })
+    }
+
+    /// The objects of the applied plugin, and those of the target of `migration` if that is another one. They are read in the
+    /// direction in which the operator moves things, so that nothing is missed in between.
+    pub(super) async fn read_both(cluster: &Cluster, applied: NetworkPlugin, migration: &str) -> Result<(Self, Self), CallError> {
+        let own = Self::read(cluster, applied).await?;
+        match NetworkPlugin::named(migration) {
+            Some(to) if to != applied && applied != NetworkPlugin::Kuryr => Ok((own, Self::read(cluster, to).await?)),
+            Some(_) | None => Ok((own, Self::None)),
+        }
+    }
+
+    /// Why a migration must not be reverted: the operator would delete the `moved` objects and move nothing back. The objects
+    /// decide, not the release, because the time of the move changed within 4.16. On the way back nothing is removed early.
+    pub(super) fn egress_ips_lost(&self, moved: &Self) -> Option<String> {
+        let (Self::Sdn(sdn), Self::Ovn(ovn)) = (self, moved) else { return None };
+        let is_kept = |ip: &String| sdn.can_host(ip) && sdn.namespaces.iter().any(|namespace| namespace.egress_ips.contains(ip));
+        let lost: Vec<&String> = ovn.ips.iter().flat_map(|object| &object.spec.egress_ips).filter(|ip| !is_kept(ip)).collect();
+        (!lost.is_empty()).then(|| {
+            format!(
+                "a migration to OVNKubernetes was already requested, and reverting it would delete the egress IPs that were moved \
+                 to EgressIP objects ({}); continue it instead: `windlass adopt-procedure sdn-to-ovn`",
+                named(&lost)
+            )
+        })
+    }
+
+    /// What is missing of `expected`, including egress IPs that a namespace has and no node may host.
+    fn astray(&self, expected: &Egress) -> Vec<String> {
+        let now = self.egress().unwrap_or_default();
+        let mut lines = expected.astray(&now);
+        let Self::Sdn(sdn) = self else { return lines };
+        for (namespace, ips) in now.ips.iter().filter(|(namespace, _)| expected.ips.contains_key(*namespace)) {
+            let unhosted = ips.iter().filter(|ip| !sdn.can_host(ip));
+            lines.extend(
+                unhosted.map(|ip| format!("{namespace} has the egress IP {ip}, but no node may host it: {ASSIGN_RANGE}")),
+            );
+        }
+        lines
+    }
+
+    /// Most releases take egress IPs off the nodes when an offline migration is requested, not at the switch (OCPBUGS-43803).
+    pub(super) fn early_removal(&self, features: Features) -> Option<String> {
+        let Self::Sdn(sdn) = self else { return None };
+        let namespaces: Vec<String> = sdn.egress().carried(features).ips.into_keys().collect();
+        (!namespaces.is_empty() && sdn.hosts.iter().any(|host| !host.egress_ips.is_empty())).then(|| {
+            format!(
+                "{} may have no egress IPs from the preparation of the nodes until all have rebooted: in most releases the network \
+                 operator removes them that early",
+                named(&namespaces)
+            )
         })
     }
 
@@ -107,6 +163,15 @@ impl Egress {
     /// Whether there is nothing of it.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Adds what only the other plugin's objects still have.
+    #[must_use]
+    pub(super) fn with_moved(self, mut moved: Self) -> Self {
+        moved.ips.extend(self.ips);
+        moved.firewalls.extend(self.firewalls);
+        moved.multicast.extend(self.multicast);
+        moved
     }
 
     /// What of it is to be carried over.

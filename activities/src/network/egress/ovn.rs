@@ -1,10 +1,10 @@
 //! What OVN-Kubernetes has, and what of it does not come over to OpenShift SDN as it is.
 
-use super::{Egress, in_words, named};
+use super::{ASSIGN_RANGE, Egress, in_words, named};
 use crate::cluster::{Cluster, Query};
 use crate::error::CallError;
 use crate::network::settings::Features;
-use crate::views::{EgressFirewall, EgressIp, LabelSelector, Namespace, View};
+use crate::views::{EgressFirewall, EgressIp, LabelSelector, Namespace, Node, View};
 
 /// Its kinds.
 pub(super) const KINDS: [(&str, &str, &str); 2] =
@@ -15,6 +15,27 @@ const MULTICAST: &str = "k8s.ovn.org/multicast-enabled";
 
 /// The label that every namespace has with its name.
 const NAME: &str = "kubernetes.io/metadata.name";
+
+/// The label of the nodes that may host egress IPs.
+const ASSIGNABLE: &str = "k8s.ovn.org/egress-assignable";
+
+/// The annotations in which the operator finds a node's range: from the migration to OVN-Kubernetes, or from the cloud.
+const RANGES: [&str; 2] = ["networkoperator.openshift.io/sdn-to-ovn-migration", "cloud.network.openshift.io/egress-ipconfig"];
+
+/// On the way back the operator gives up at the first egress node without a known range. Late builds of 4.16 use the node's subnet.
+pub(in crate::network) fn ranges_unknown(nodes: &[Node], may_use_subnet: bool) -> Option<String> {
+    let unknown =
+        nodes.iter().filter(|node| node.has_label(ASSIGNABLE) && RANGES.iter().all(|key| node.annotation(key).is_none()));
+    let names: Vec<&str> = unknown.map(View::name).collect();
+    let unless = if may_use_subnet { ", unless this 4.16 release is from April 2025 or later" } else { "" };
+    (!names.is_empty()).then(|| {
+        format!(
+            "egress IPs will not work after the switch{unless}: the operator finds no address range for {}; assign one to each \
+             egress node afterwards: {ASSIGN_RANGE}",
+            named(&names)
+        )
+    })
+}
 
 /// OVN-Kubernetes' objects.
 #[derive(Default)]

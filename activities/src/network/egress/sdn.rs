@@ -1,6 +1,9 @@
 //! What OpenShift SDN has, and what of it does not come over to OVN-Kubernetes as it is.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use ipnet::IpNet;
 
 use super::{Egress, in_words, named};
 use crate::cluster::{Cluster, Query};
@@ -19,7 +22,7 @@ pub(super) const KINDS: [(&str, &str, &str); 3] = [
 /// Allows multicast in a namespace, with the value `true`.
 const MULTICAST: &str = "netnamespace.network.openshift.io/multicast-enabled";
 
-/// Makes a pod an egress router, with the value `true`.
+/// Makes a pod an egress router; the network operator ignores the value.
 const ROUTER: &str = "pod.network.openshift.io/assign-macvlan";
 
 /// The egress router pods of OpenShift SDN, which nobody carries over.
@@ -28,7 +31,7 @@ pub(in crate::network) async fn egress_routers(cluster: &Cluster, plugin: Networ
         return Ok(Vec::new());
     }
     let pods: Vec<Pod> = cluster.list_metadata(&Query::default()).await?;
-    let routers = pods.iter().filter(|pod| pod.annotation(ROUTER) == Some("true"));
+    let routers = pods.iter().filter(|pod| pod.annotation(ROUTER).is_some());
     Ok(routers.map(|pod| format!("{}/{}", pod.namespace_name(), pod.name())).collect())
 }
 
@@ -63,6 +66,13 @@ impl SdnEgress {
         }
     }
 
+    /// Whether a node has this egress IP, or a range with it.
+    pub(super) fn can_host(&self, ip: &str) -> bool {
+        let covers =
+            |range: &String| matches!((range.parse::<IpNet>(), ip.parse::<IpAddr>()), (Ok(range), Ok(ip)) if range.contains(&ip));
+        self.hosts.iter().any(|host| host.egress_ips.iter().any(|own| own == ip) || host.egress_cidrs.iter().any(covers))
+    }
+
     fn by_namespace(&self) -> BTreeMap<&str, Vec<&EgressNetworkPolicy>> {
         let mut all: BTreeMap<&str, Vec<&EgressNetworkPolicy>> = BTreeMap::new();
         for policy in &self.policies {
@@ -90,12 +100,9 @@ impl SdnEgress {
             .collect()
     }
 
-    /// The network operator carries egress IPs over only if a node has one, and the vendor vouches only for those given from a range. Most
-    /// releases take them off the nodes when the migration is asked for, not when the network is switched (OCPBUGS-43803).
+    /// The network operator carries egress IPs over only if a node has one, and the vendor vouches only for those given from a range.
     pub(super) fn warnings(&self, features: Features) -> Vec<String> {
-        let of_namespace = self.namespaces.iter().filter(|namespace| !namespace.egress_ips.is_empty());
-        let of_namespace: Vec<&str> = of_namespace.map(View::name).collect();
-        if !features.keeps_egress_ips() || of_namespace.is_empty() {
+        if !features.keeps_egress_ips() || self.namespaces.iter().all(|namespace| namespace.egress_ips.is_empty()) {
             return Vec::new();
         }
         let with_ips: Vec<&HostSubnet> = self.hosts.iter().filter(|host| !host.egress_ips.is_empty()).collect();
@@ -103,11 +110,7 @@ impl SdnEgress {
             let line = "no node has an egress IP now (`oc get hostsubnets`): the network operator will migrate none";
             return vec![line.to_owned()];
         }
-        let mut found = vec![format!(
-            "{} may have no egress IPs from the preparation of the nodes until all have rebooted: in most releases the network \
-             operator removes them that early",
-            named(&of_namespace)
-        )];
+        let mut found = Vec::new();
         let by_hand: Vec<&str> = with_ips.iter().filter(|host| host.egress_cidrs.is_empty()).map(|host| host.name()).collect();
         if !by_hand.is_empty() {
             found.push(format!(

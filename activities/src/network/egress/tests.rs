@@ -102,10 +102,7 @@ fn what_is_left_behind_is_counted_and_not_expected() {
     );
     let features = Features { egress_firewall: Some(false), ..Features::default() };
     check_lines(&objects.blockers(features), &[]);
-    check_lines(
-        &objects.warnings(features),
-        &["mail may have no egress IPs", "2 namespaces with an egress firewall will be without: mail, shop"],
-    );
+    check_lines(&objects.warnings(features), &["2 namespaces with an egress firewall will be without: mail, shop"]);
     assert_eq!(objects.egress().unwrap().carried(features), egress(json!({"ips": {"mail": ["10.0.0.7"]}})));
 }
 
@@ -117,7 +114,8 @@ fn what_openshift_sdn_has_otherwise_is_told() {
     let check = |hosts: Value, policies: Value, blockers: &[&str], warnings: &[&str]| {
         let objects = sdn(namespaces.clone(), hosts, policies);
         check_lines(&objects.blockers(Features::default()), blockers);
-        check_lines(&objects.warnings(Features::default()), warnings);
+        let early = Vec::from_iter(objects.early_removal(Features::default()));
+        check_lines(&[early, objects.warnings(Features::default())].concat(), warnings);
     };
     let given = host(json!(["10.0.0.7"]), json!(["10.0.0.0/24"]));
     let early = "mail may have no egress IPs from the preparation of the nodes";
@@ -163,4 +161,17 @@ fn of_many_rules_the_last_ones_count_too() {
     let (one, other) = (in_words(&rules("a")), in_words(&rules("b")));
     assert_eq!((one.len(), one[..MOST_RULES] == other[..MOST_RULES]), (MOST_RULES + 1, true));
     assert!(one[MOST_RULES].starts_with("and 2 more (sha256 ") && one != other, "{}", one[MOST_RULES]);
+}
+
+/// upstream: egress-ips-moved-early
+#[test]
+fn egress_ips_are_lost_exactly_where_only_the_new_plugin_has_them() {
+    let moved = ovn(json!([]), json!([{"spec": {"egressIPs": ["10.0.0.7"]}}]), json!([]));
+    let (has, none) = (json!([{"egressIPs": ["10.0.0.7"]}]), json!([]));
+    let old = |namespaces: &Value, hosts: &Value| sdn(namespaces.clone(), hosts.clone(), json!([]));
+    assert!(old(&none, &has).egress_ips_lost(&moved).is_some_and(|why| why.contains("(10.0.0.7)")));
+    assert!(old(&has, &none).egress_ips_lost(&moved).is_some());
+    assert_eq!(old(&has, &has).egress_ips_lost(&moved), None);
+    assert_eq!(old(&has, &has).egress_ips_lost(&ovn(json!([]), json!([]), json!([]))), None);
+    assert_eq!(moved.egress_ips_lost(&old(&has, &has)), None);
 }

@@ -1,0 +1,178 @@
+//! What stands in the way of a migration to another plugin, seen before anything is changed.
+//!
+//! The cluster is read once; each subject is then a pure function of what was read. `docs/network-checks.md` lists the checks.
+
+mod facts;
+mod hosts;
+mod live;
+mod packets;
+mod state;
+mod subnets;
+mod workloads;
+
+use serde::{Deserialize, Serialize};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::NetworkPlugin;
+use super::egress::{Egress, ranges_unknown};
+use super::policies::{HostPolicy, in_the_way};
+use super::settings::{ClusterRange, Features, OvnSettings};
+use crate::cluster::Cluster;
+use crate::pool::PoolState;
+use crate::views::{MigrationFeatures, View as _};
+use facts::NetworkFacts;
+
+pub(super) use facts::PROBED_MTU;
+
+/// Looks at everything that would stop a migration half way.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CheckMigration {
+    /// The plugin that is expected.
+    pub from: NetworkPlugin,
+    /// The plugin to migrate to.
+    pub to: NetworkPlugin,
+    /// What is carried over.
+    #[serde(default, skip_serializing_if = "Features::is_default")]
+    pub features: Features,
+    /// Settings of the new plugin.
+    #[serde(default, skip_serializing_if = "OvnSettings::is_default")]
+    pub settings: OvnSettings,
+    /// Other addresses for the pods, if they are to change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cluster_network: Vec<ClusterRange>,
+    /// Whether the migration is asked for already, and its pools may be rolling.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub adopt: bool,
+    /// Whether it is the limited live migration, which the network operator conducts, instead of the offline one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub live: bool,
+}
+
+/// What was found.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct MigrationReport {
+    /// What must be fixed first, one line each.
+    pub blockers: Vec<String>,
+    /// What a person should know, one line each.
+    pub warnings: Vec<String>,
+    /// The pools, those with nodes, in the order of their names.
+    pub pools: Vec<PoolState>,
+    /// The old plugin's namespace: its uid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub old_namespace: Option<String>,
+    /// An offline migration that was requested earlier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leftover: Option<String>,
+    /// Policies of the hosts' network that the bridge of the new plugin is in conflict with.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub host_policies: Vec<HostPolicy>,
+    /// What the network operator is to carry over, if the plugin has anything like it; absent in reports of older builds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub egress: Option<Egress>,
+    /// What blocks one way only; absent for Kuryr, which has one way, and in reports of older builds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ways: Option<Ways>,
+}
+
+/// The blockers that hold for one way to migrate and not for the other.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Ways {
+    /// What blocks only the offline migration.
+    pub offline: Vec<String>,
+    /// What blocks only the limited live migration.
+    pub live: Vec<String>,
+}
+
+impl Activity for CheckMigration {
+    const NAME: ActivityName = ActivityName::new("check-network-migration");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = MigrationReport;
+
+    fn summary(&self) -> String {
+        format!("check what blocks the migration from {} to {}", self.from, self.to)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationReport, ActivityError> {
+        let facts = Box::pin(NetworkFacts::read(cx.world(), self.from)).await?;
+        Ok(self.judge(&facts))
+    }
+}
+
+#[derive(Default)]
+struct Objections {
+    blockers: Vec<String>,
+    warnings: Vec<String>,
+}
+
+/// Both ways are always judged, so that a plan can compare them.
+#[derive(Default)]
+struct ByWay {
+    both: Objections,
+    offline: Objections,
+    live: Objections,
+}
+
+impl CheckMigration {
+    fn judge(&self, facts: &NetworkFacts) -> MigrationReport {
+        let mut found = ByWay::default();
+        let accepted = self.live && self.adopt && live::is_accepted(facts, self.to);
+        if accepted {
+            // The operator continues whatever is found here.
+            found.live.warnings.extend(state::stalled_pools(facts));
+        } else {
+            for subject in
+                [state::check, live::check, packets::check, subnets::check, hosts::check, workloads::check, Self::egress]
+            {
+                subject(self, facts, &mut found);
+            }
+            found.both.warnings.extend(facts.unchecked.warning());
+        }
+        let ways = Ways { offline: found.offline.blockers.clone(), live: found.live.blockers.clone() };
+        let chosen = if self.live { found.live } else { found.offline };
+        let mut pools: Vec<PoolState> = facts.pools.iter().map(PoolState::of).filter(|pool| pool.nodes > 0).collect();
+        pools.sort_by(|a, b| a.name.cmp(&b.name));
+        let needs_bridge = self.to == NetworkPlugin::OvnKubernetes && !accepted;
+        MigrationReport {
+            blockers: [found.both.blockers, chosen.blockers].concat(),
+            warnings: [found.both.warnings, chosen.warnings].concat(),
+            pools,
+            old_namespace: facts.namespace.as_ref().map(|namespace| namespace.uid_text().to_owned()),
+            leftover: facts.offline_migration().map(str::to_owned),
+            host_policies: if needs_bridge { in_the_way(&facts.policies, &facts.states) } else { Vec::new() },
+            egress: self.carried(facts),
+            ways: (self.from != NetworkPlugin::Kuryr).then_some(ways),
+        }
+    }
+
+    fn egress(&self, facts: &NetworkFacts, found: &mut ByWay) {
+        let features = self.features(facts);
+        found.both.blockers.extend(facts.egress.blockers(features));
+        found.offline.warnings.extend(facts.egress.early_removal(features));
+        found.both.warnings.extend(facts.egress.warnings(features));
+        if self.to == NetworkPlugin::OpenShiftSdn && self.carried(facts).is_some_and(|egress| !egress.ips.is_empty()) {
+            found.both.warnings.extend(ranges_unknown(&facts.nodes, facts.is_at_least(16)));
+        }
+    }
+
+    /// What the new plugin must have in the end.
+    fn carried(&self, facts: &NetworkFacts) -> Option<Egress> {
+        let moved = facts.moved_egress.egress().unwrap_or_default();
+        Some(facts.egress.egress()?.with_moved(moved).carried(self.features(facts)))
+    }
+
+    /// An adopted migration has its features in the cluster.
+    fn features(&self, facts: &NetworkFacts) -> Features {
+        let MigrationFeatures { egress_ip, egress_firewall, multicast } = facts.operator.spec.migration.features;
+        if self.adopt { Features { egress_ip, egress_firewall, multicast } } else { self.features }
+    }
+}
+
+/// The command that merges `fields` into the settings of OVN-Kubernetes.
+fn patch_command(fields: &serde_json::Value) -> String {
+    let patch = serde_json::json!({"spec": {"defaultNetwork": {"ovnKubernetesConfig": fields}}});
+    format!("`oc patch network.operator cluster --type=merge -p '{patch}'`")
+}
+
+#[cfg(test)]
+mod tests;

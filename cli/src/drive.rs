@@ -21,7 +21,7 @@ use crate::live::{Ending, Feed, Stage, Teller, watch_remote};
 use crate::mirror::Mirror;
 use crate::notify::Notifier;
 use crate::ownership::{self, Ownership};
-use crate::render::result::{result, way_on};
+use crate::render::result::{follow_up, result, way_on};
 use crate::render::{change, logbook};
 use crate::tell;
 use crate::ui::Ui;
@@ -212,6 +212,9 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: Ending) -> Exit {
             for line in change::not_reverted(held.1).iter().take(lines) {
                 app.ui.insist(line);
             }
+        }
+        for line in follow_up(run) {
+            app.ui.insist(&line);
         }
         for command in next {
             app.ui.insist(&format!("next: {command}"));

@@ -18,13 +18,15 @@ use windlass_activities::kuryr::delete::DeleteCloudObject;
 use windlass_activities::kuryr::detach::{DetachSubnet, RemoveSubPorts};
 use windlass_activities::kuryr::finalizers::{DeleteGatewayService, RemoveFinalizers};
 use windlass_activities::kuryr::ports::DeletePorts;
+use windlass_activities::kuryr::remains::ReportRemains;
 use windlass_activities::kuryr::sweep::SweepKuryr;
 use windlass_activities::machine_health::{ListHealthChecks, PauseHealthCheck, ResumeHealthCheck};
 use windlass_activities::network::backup::BackUpNetwork;
 use windlass_activities::network::check::CheckMigration;
 use windlass_activities::network::egress::AwaitEgress;
 use windlass_activities::network::infer::InferStep;
-use windlass_activities::network::operator::{AwaitNetworkOperator, EndMigration, PrepareMigration};
+use windlass_activities::network::live::{AwaitLivePhase, EndLiveMigration, StartLiveMigration};
+use windlass_activities::network::operator::{AwaitNetworkOperator, ConfigurePlugin, EndMigration, PrepareMigration};
 use windlass_activities::network::policies::{BackUpHostPolicies, DeleteHostPolicy};
 use windlass_activities::network::prepared::CheckPrepared;
 use windlass_activities::network::reboot::{ArmReboot, AwaitReboots, CheckServers, ReadBoots, ReadServers, RebootServer};
@@ -42,6 +44,8 @@ use windlass_activities::ovn::directory::{LookAtDirectory, MoveDirectoryAside};
 use windlass_activities::ovn::kick::KickServer;
 use windlass_activities::ovn::label::LabelNode;
 use windlass_activities::ovn::members::AwaitMembers;
+use windlass_activities::ovn::monitor::MoveMonitor;
+use windlass_activities::ovn::{OvnNamespace, in_namespace};
 use windlass_activities::pool::{AwaitPool, ListPools, PausePool, ReleasePool, ReturnPool};
 use windlass_activities::preflight::Preflight;
 use windlass_activities::rbac::{LEASE, MIRROR, Permission, lacking, needed_for, on};
@@ -127,6 +131,7 @@ const OVN_CENTRAL: &[ActivityName] = &[
     ListStalePods::NAME,
     RestartOvsPod::NAME,
     MoveDirectoryAside::NAME,
+    MoveMonitor::NAME,
 ];
 
 /// What the migrations of the network run.
@@ -164,6 +169,12 @@ const NETWORK: &[ActivityName] = &[
     AwaitNamespaceGone::NAME,
 ];
 
+/// What a live migration runs besides.
+const LIVE: &[ActivityName] = &[ConfigurePlugin::NAME, StartLiveMigration::NAME, AwaitLivePhase::NAME, EndLiveMigration::NAME];
+
+/// What the offline way back to OpenShift SDN runs besides.
+const WAY_BACK: &[ActivityName] = &[PausePool::NAME, ReleasePool::NAME, ReturnPool::NAME];
+
 /// What the migration from Kuryr runs besides.
 const KURYR: &[ActivityName] = &[
     CaptureKuryr::NAME,
@@ -173,6 +184,7 @@ const KURYR: &[ActivityName] = &[
     DetachSubnet::NAME,
     RemoveSubPorts::NAME,
     DeletePorts::NAME,
+    ReportRemains::NAME,
     SweepKuryr::NAME,
 ];
 
@@ -221,19 +233,19 @@ impl Purpose {
 type Roles = Vec<(Purpose, BTreeSet<Permission>)>;
 
 /// All roles that a workflow may need; none if there is no such workflow.
-pub(crate) fn of(workflow: &str) -> Option<Roles> {
+pub(crate) fn of(workflow: &str, kube_ovn: &OvnNamespace) -> Option<Roles> {
     use NetworkPlugin::{Kuryr, OpenShiftSdn, OvnKubernetes};
     let options = vec![(Purpose::Canary, needed(&[CANARY])), (Purpose::Disconnected, needed(&[&[CheckDisconnected::NAME]]))];
     let (mut always, mut roles) = match workflow {
         EUS_UPDATE => (needed(&[UPDATE, &[ResolvePath::NAME, ResolveHop::NAME]]), options),
         CLUSTER_UPDATE => (needed(&[UPDATE, &[ResolveTarget::NAME]]), options),
         OVN_CENTRAL_ADD | OVN_CENTRAL_REMOVE | OVN_CENTRAL_REPLACE => {
-            let all = needed(&[OVN_CENTRAL]).into_iter().chain([IDENTIFY]);
+            let all = in_namespace(needed(&[OVN_CENTRAL]), kube_ovn).into_iter().chain([IDENTIFY]);
             let (hosts, always) = all.partition(|one| (one.verb, one.resource) == ("create", "pods"));
             (always, vec![(Purpose::Hosts, hosts)])
         }
-        SDN_TO_OVN => migration(&[NETWORK], OpenShiftSdn, OvnKubernetes),
-        OVN_TO_SDN => migration(&[NETWORK], OvnKubernetes, OpenShiftSdn),
+        SDN_TO_OVN => migration(&[NETWORK, LIVE], OpenShiftSdn, OvnKubernetes),
+        OVN_TO_SDN => migration(&[NETWORK, LIVE, WAY_BACK], OvnKubernetes, OpenShiftSdn),
         KURYR_TO_OVN => migration(&[NETWORK, KURYR], Kuryr, OvnKubernetes),
         SNAPSHOT => (KINDS.iter().flat_map(reads).collect(), Vec::new()),
         _ => return None,
@@ -276,11 +288,22 @@ fn reads(kept: &Kept) -> Vec<Permission> {
 }
 
 /// A blocker for what the login lacks of a role that an option needs. The run would find that out half-way.
-pub(crate) async fn missing(cluster: &Cluster, workflow: &str, purpose: Purpose) -> Result<Option<String>, CallError> {
-    let Some((_, needed)) = of(workflow).into_iter().flatten().find(|(known, _)| *known == purpose) else { return Ok(None) };
+pub(crate) async fn missing(
+    cluster: &Cluster,
+    workflow: &str,
+    purpose: Purpose,
+    kube_ovn: &OvnNamespace,
+) -> Result<Option<String>, CallError> {
+    let Some((_, needed)) = of(workflow, kube_ovn).into_iter().flatten().find(|(known, _)| *known == purpose) else {
+        return Ok(None);
+    };
     let lacking: Vec<String> = lacking(cluster, &needed).await?.iter().map(ToString::to_string).collect();
     let with = if purpose == Purpose::Canary { " --with canary" } else { "" };
-    let blocker =
-        format!("permissions: this login may not {}; `windlass rbac {workflow}{with}` prints the roles", lacking.join(", "));
+    let elsewhere =
+        if *kube_ovn == OvnNamespace::default() { String::new() } else { format!(" --kube-ovn-namespace {kube_ovn}") };
+    let blocker = format!(
+        "permissions: this login may not {}; `windlass rbac {workflow}{with}{elsewhere}` prints the roles",
+        lacking.join(", ")
+    );
     Ok((!lacking.is_empty()).then_some(blocker))
 }

@@ -1,14 +1,16 @@
 //! The migration from Kuryr to OVN-Kubernetes on a simulated cluster and its cloud, through crashes, repeats, failures and lost replies:
-//! two reboots a node, nothing of Kuryr's left, and nothing of anybody else touched.
+//! two reboots a node, Kuryr's resources deleted or named, and no others touched.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use windlass_engine::control::What;
+use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Json, RunEnd};
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::openstack::{CloudObject, Kind, OpenStack, Owner};
 use windlass_sim::store::Preconditions;
-use windlass_sim::store::resources::{KURYRNETWORKS, NETWORKS_CONFIG, NETWORKS_OPERATOR};
+use windlass_sim::store::resources::{KURYRNETWORKS, NETWORKS_CONFIG, NETWORKS_OPERATOR, SERVICES};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::migration::{cleaned_up, from_kuryr, migrated_from_kuryr};
 use windlass_tests::{
@@ -124,9 +126,10 @@ async fn approve(stage: &Stage, gates: Vec<String>) {
 
 /// Drives a run to the gate of its clean-up.
 async fn at_the_gate(shape: ClusterShape) -> Stage {
-    let Proof { workflow, input, approvals, .. } = from_kuryr();
+    let Proof { workflow, input, mut approvals, .. } = from_kuryr();
     let stage = Stage::new(workflow, shape, Scenario::default());
-    stage.start(&input, &approvals[..2], None, None).await.expect("the stage works");
+    approvals.retain(|gate| gate != "clean-up-kuryr");
+    stage.start(&input, &approvals, None, None).await.expect("the stage works");
     assert_eq!(stage.ending(), Ending::AtGates(vec!["clean-up-kuryr".to_owned()]), "{}", stage.last_failure());
     assert_eq!(cloud(&stage).audit(), [], "nothing in the cloud is changed before");
     stage
@@ -200,7 +203,7 @@ fn what_lost_the_tag_since_it_was_captured_is_not_deleted() {
         cloud(stage).change(Kind::SecurityGroup, &group.id, |group| group["tags"] = json!(["somebody"]));
     };
     let mend = |stage: &Stage| {
-        let tags = ours(stage, Kind::Router).object["tags"].clone();
+        let tags = ours(stage, Kind::SubnetPool).object["tags"].clone();
         for group in cloud(stage).objects().into_iter().filter(|object| object.object["tags"] == json!(["somebody"])) {
             cloud(stage).change(Kind::SecurityGroup, &group.id, |group| group["tags"] = tags.clone());
         }
@@ -213,19 +216,20 @@ fn what_lost_the_tag_since_it_was_captured_is_not_deleted() {
 #[test]
 fn networks_go_although_nothing_names_them_any_more() {
     on_paused_time(async {
-        let Proof { workflow, input, approvals, shape, .. } = from_kuryr();
+        let Proof { workflow, input, mut approvals, shape, .. } = from_kuryr();
         let stage = Stage::new(workflow, shape, Scenario::default());
-        stage.start(&input, &approvals[..1], None, None).await.expect("the stage works");
+        approvals.retain(|gate| gate != "switch-network" && gate != "clean-up-kuryr");
+        stage.start(&input, &approvals, None, None).await.expect("the stage works");
         assert_eq!(stage.ending(), Ending::AtGates(vec!["switch-network".to_owned()]));
-        // The cluster's objects are gone, and the networks have other names: only the first list knows them.
+        // The cluster's objects are gone, and the networks have other names and no pool: only the first list knows them.
         let is_namespaces = |object: &CloudObject| {
-            object.kind == Kind::Network
-                && object.owner == Some(Owner::Kuryr)
-                && object.object["name"].to_string().contains("ns/")
+            object.kind == Kind::Network && object.owner == Some(Owner::Kuryr) && object.object["name"].to_string().contains('/')
         };
         assert!(cloud(&stage).objects().iter().any(is_namespaces));
         for network in cloud(&stage).objects().into_iter().filter(is_namespaces) {
             cloud(&stage).change(Kind::Network, &network.id, |network| network["name"] = json!("renamed"));
+            cloud(&stage)
+                .change(Kind::Subnet, text(&network.object["subnets"][0]), |subnet| subnet["subnetpool_id"] = Value::Null);
         }
         let store = stage.sim.store();
         for network in store.list(&KURYRNETWORKS) {
@@ -322,4 +326,261 @@ fn a_migration_that_was_begun_by_hand_is_gone_on_with() {
             migrated(&stage);
         });
     }
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().expect("it is text")
+}
+
+#[track_caller]
+fn says(text: &str, words: &str) {
+    assert!(text.contains(words), "{words:?} is not in:\n{text}");
+}
+
+fn stage_with(edit: impl FnOnce(&mut ClusterShape)) -> Stage {
+    let Proof { workflow, mut shape, .. } = from_kuryr();
+    edit(&mut shape);
+    Stage::new(workflow, shape, Scenario::default())
+}
+
+async fn warnings(stage: &Stage) -> String {
+    stage.plan(&from_kuryr().input).await.expect("a plan").warnings.join("\n")
+}
+
+/// Runs with every gate approved.
+async fn run(stage: &Stage, hook: Option<Arc<dyn AttemptHook>>) {
+    let Proof { input, approvals, .. } = from_kuryr();
+    stage.start(&input, &approvals, None, hook).await.expect("the stage works");
+}
+
+/// What the completed run leaves for a person to do.
+fn follow_up(stage: &Stage) -> String {
+    assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
+    let Some(RunEnd::Completed(output)) = stage.state().and_then(|state| state.ended) else { return String::new() };
+    output.to_value()["follow_up"].as_array().into_iter().flatten().map(text).collect::<Vec<_>>().join("\n")
+}
+
+fn address(stage: &Stage, service: &str) -> String {
+    let service = stage.sim.store().get(&SERVICES, Some("shop-0"), service).expect("it is there");
+    text(&service["status"]["loadBalancer"]["ingress"][0]["ip"]).to_owned()
+}
+
+fn request_address(stage: &Stage, service: &str, address: &str) {
+    let request = |service: &mut Value| service["spec"]["loadBalancerIP"] = json!(address);
+    stage.sim.store().modify(&SERVICES, Some("shop-0"), service, request).expect("it is there");
+}
+
+#[test]
+fn each_node_reboots_as_often_as_the_plan_says() {
+    for (nodes, count) in [("3+6", 9), ("3+60", 63)] {
+        on_paused_time(async {
+            let stage = stage_with(|shape| *shape = shape.clone().with_nodes(nodes).expect("a shape"));
+            let plan = stage.plan(&from_kuryr().input).await.expect("a plan");
+            run(&stage, None).await;
+            assert_eq!(stage.ending(), Ending::Completed, "{nodes}: {}", stage.last_failure());
+            assert_eq!(stage.sim.reboot_counts().len(), count);
+            for reboots in stage.sim.reboot_counts().values() {
+                says(&plan.facts.join("\n"), &format!("reboots: {reboots} per node"));
+            }
+            migrated(&stage);
+        });
+    }
+}
+
+#[test]
+fn the_plan_says_that_it_is_a_technology_preview() {
+    on_paused_time(async { says(&warnings(&stage_with(|_| {})).await, "is a technology preview") });
+}
+
+/// upstream: balancers-after-kuryr, pinned-address-must-be-free
+#[test]
+fn addresses_of_services_are_in_the_plan_at_the_gate_and_at_the_end() {
+    on_paused_time(async {
+        let stage = stage_with(|shape| shape.kuryr.fixed_address = true);
+        let (web, fixed) = (address(&stage, "web"), address(&stage, "fixed"));
+        let waits = format!("shop-0/fixed ({fixed}) keeps its address, but is unreachable from the switch until the clean-up");
+        let planned = warnings(&stage).await;
+        says(&planned, &format!("shop-0/web ({web}) will get a new address"));
+        says(&planned, &waits);
+        run(&stage, None).await;
+        let moved = format!("shop-0/web moved from {web} to {}", address(&stage, "web"));
+        says(&stage.question("clean-up-kuryr"), &moved);
+        says(&stage.question("clean-up-kuryr"), &waits);
+        says(&follow_up(&stage), &moved);
+        says(&follow_up(&stage), &format!("shop-0/fixed kept its address {fixed}"));
+        migrated(&stage);
+    });
+}
+
+/// Catches: advice to release the floating IP that a person pinned on the plan's advice.
+#[test]
+fn an_address_that_was_pinned_before_the_switch_is_kept() {
+    on_paused_time(async {
+        let stage = stage_with(|_| {});
+        let web = address(&stage, "web");
+        request_address(&stage, "web", &web);
+        run(&stage, None).await;
+        let end = follow_up(&stage);
+        says(&end, &format!("shop-0/web kept its address {web}"));
+        assert!(!end.contains("floating ip delete") && !stage.question("clean-up-kuryr").contains("stays allocated"), "{end}");
+    });
+}
+
+/// Two services request one address. Catches: the status that Kuryr left is taken for a working address.
+#[test]
+fn a_service_that_gets_no_address_is_named_at_the_end() {
+    on_paused_time(async {
+        let stage = stage_with(|shape| shape.kuryr.fixed_address = true);
+        let web = address(&stage, "web");
+        request_address(&stage, "web", &address(&stage, "fixed"));
+        run(&stage, None).await;
+        says(&follow_up(&stage), &format!("shop-0/web has no working external address (it had {web})"));
+        says(&follow_up(&stage), "oc describe service -n shop-0 web");
+    });
+}
+
+/// The commands name exactly Kuryr's floating IPs and rules: not another cluster's, and not the rules that etcd depends on.
+fn names_what_stays(stage: &Stage) {
+    let (end, ip) = (follow_up(stage), ours(stage, Kind::FloatingIp));
+    says(&end, &format!("openstack --os-cloud openstack floating ip delete {}", ip.id));
+    says(&end, "openstack --os-cloud openstack security group rule delete ");
+    for one in cloud(stage).objects() {
+        if one.kind == Kind::FloatingIp {
+            assert_eq!(end.contains(&one.id), one.owner == Some(Owner::Kuryr), "{}: {end}", one.object);
+        }
+        for rule in one.object["security_group_rules"].as_array().into_iter().flatten() {
+            let from_kuryr = matches!(rule["remote_ip_prefix"].as_str(), Some("10.128.0.0/14" | "172.30.0.0/15"));
+            assert_eq!(end.contains(text(&rule["id"])), from_kuryr && one.object["tags"] == ip.object["tags"], "{rule}: {end}");
+        }
+    }
+}
+
+/// Also when the pods move to another range. upstream: kuryr-floating-ips, kuryr-node-rules
+#[test]
+fn floating_ips_and_rules_that_stay_are_named_with_their_commands() {
+    on_paused_time(async {
+        let (stage, Proof { mut input, approvals, .. }) = (stage_with(|_| {}), from_kuryr());
+        input["migration"]["cluster_network"] = json!([{"cidr": "10.200.0.0/14", "hostPrefix": 23}]);
+        stage.start(&input, &approvals, None, None).await.expect("the stage works");
+        names_what_stays(&stage);
+        says(&stage.question("clean-up-kuryr"), &ours(&stage, Kind::FloatingIp).id);
+        assert!(!format!("{:?}", stage.history()).contains("nothing of Kuryr"));
+    });
+}
+
+/// upstream: distributed-router-snat-port
+#[test]
+fn the_ports_of_a_distributed_router_do_not_stop_the_clean_up() {
+    on_paused_time(async {
+        let stage = stage_with(|shape| shape.kuryr.distributed_router = true);
+        run(&stage, None).await;
+        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
+        migrated(&stage);
+    });
+}
+
+/// upstream: kuryr-namespace-networks
+#[test]
+fn a_network_without_its_object_is_found_by_its_pool_or_its_name() {
+    for (kind, field, old_names) in
+        [(Kind::Network, "name", false), (Kind::Subnet, "subnetpool_id", false), (Kind::Subnet, "subnetpool_id", true)]
+    {
+        on_paused_time(async {
+            let stage = stage_with(|shape| (shape.kuryr.forgotten_network, shape.kuryr.old_names) = (true, old_names));
+            for one in cloud(&stage).objects() {
+                if one.kind == kind && one.owner == Some(Owner::Kuryr) && text(&one.object["name"]).contains('/') {
+                    cloud(&stage).change(kind, &one.id, |object| object[field] = Value::Null);
+                }
+            }
+            run(&stage, None).await;
+            assert_eq!(stage.ending(), Ending::Completed, "without {field}: {}", stage.last_failure());
+            migrated(&stage);
+        });
+    }
+}
+
+/// Records inventories as the earlier release did, with this mistake.
+struct EarlierRelease(fn(&mut Value));
+
+impl AttemptHook for EarlierRelease {
+    fn after(&self, info: &AttemptInfo, result: Result<Json, ActivityError>) -> Result<Json, ActivityError> {
+        if info.activity != "capture-kuryr" {
+            return result;
+        }
+        let mut inventory = result?.to_value();
+        inventory.as_object_mut().expect("an object").retain(|field, _| field != "remains" && field != "pod_ranges");
+        self.0(&mut inventory);
+        Ok(Json::of(&inventory).expect("it is JSON"))
+    }
+}
+
+/// Also if the run's inventory has it down for deletion. upstream: kuryr-router-has-the-nodes
+#[test]
+fn the_router_of_the_nodes_stays() {
+    let earlier: Arc<dyn AttemptHook> = Arc::new(EarlierRelease(|inventory| inventory["router"]["stays"] = Value::Null));
+    for hook in [None, Some(earlier)] {
+        on_paused_time(async {
+            let stage = stage_with(|_| {});
+            says(&warnings(&stage).await, "stays: it connects other networks");
+            run(&stage, hook).await;
+            says(&follow_up(&stage), "the nodes may depend on; leave them attached");
+            assert!(!cloud(&stage).audit().iter().any(|call| call.method == "DELETE" && call.path.contains("routers")));
+            names_what_stays(&stage);
+            migrated(&stage);
+        });
+    }
+}
+
+#[test]
+fn a_network_that_an_earlier_release_missed_is_named_and_the_advice_works() {
+    on_paused_time(async {
+        let stage = stage_with(|_| {});
+        let miss_one = |inventory: &mut Value| drop(inventory["networks"].as_array_mut().expect("a list").pop());
+        run(&stage, Some(Arc::new(EarlierRelease(miss_one)))).await;
+        says(&stage.last_failure(), &ours(&stage, Kind::Network).id);
+        says(&stage.last_failure(), "windlass adopt-procedure kuryr-to-ovn");
+        let Proof { workflow, mut input, mut approvals, .. } = from_kuryr();
+        input["migration"]["adopt"] = json!(true);
+        approvals.push("adopt".to_owned());
+        let stage = stage.next_run(workflow);
+        stage.start(&input, &approvals, None, None).await.expect("the stage works");
+        names_what_stays(&stage);
+        migrated(&stage);
+    });
+}
+
+/// A person gave the cluster's tag to a load balancer and a subnet pool of their own. upstream: kuryr-pool-and-service-network
+#[test]
+fn the_tag_alone_does_not_get_a_load_balancer_or_a_pool_deleted() {
+    on_paused_time(async {
+        let mut stage = stage_with(|_| {});
+        let tags = ours(&stage, Kind::SubnetPool).object["tags"].clone();
+        let tagged = [Kind::LoadBalancer, Kind::SubnetPool].map(|kind| {
+            let other = cloud(&stage).objects().into_iter().find(|one| one.kind == kind && one.owner != Some(Owner::Kuryr));
+            let id = other.expect("the project has others").id;
+            cloud(&stage).change(kind, &id, |object| object["tags"] = tags.clone());
+            id
+        });
+        stage.cloud = Some(CloudBaseline::of(cloud(&stage)));
+        run(&stage, None).await;
+        for id in tagged {
+            says(&follow_up(&stage), &id);
+        }
+        migrated(&stage);
+    });
+}
+
+#[test]
+fn a_router_that_only_kuryr_uses_is_deleted() {
+    on_paused_time(async {
+        let stage = stage_with(|_| {});
+        for port in cloud(&stage).objects() {
+            if port.owner == Some(Owner::Cluster) && port.object["device_owner"] == "network:router_interface" {
+                cloud(&stage).change(Kind::Port, &port.id, |port| port["device_id"] = json!("another-router"));
+            }
+        }
+        run(&stage, None).await;
+        assert!(!follow_up(&stage).contains("router"), "{}", follow_up(&stage));
+        assert!(cloud(&stage).audit().iter().any(|call| call.path.contains("routers") && call.status == 204));
+    });
 }

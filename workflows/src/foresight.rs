@@ -10,7 +10,8 @@ use windlass_activities::estimate::{Estimates, Spread};
 use windlass_activities::kuryr::KuryrInventory;
 use windlass_activities::network::check::MigrationReport;
 use windlass_activities::network::infer::Inferred;
-use windlass_activities::network::reboot::{Logins, ReadServers};
+use windlass_activities::network::live::AwaitLivePhase;
+use windlass_activities::network::reboot::{AwaitReboots, Logins, ReadServers};
 use windlass_activities::network::tunnels::TunnelsSeen;
 use windlass_activities::ovn::check::CentralReport;
 use windlass_activities::pool::{AwaitPool, PoolState};
@@ -18,6 +19,8 @@ use windlass_activities::preflight::PreflightReport;
 use windlass_activities::release::{Release, ResolveHop};
 use windlass_engine::foresee::{Answer, Asked, Deed, Foresight, Oracle, Unforeseeable, foresee};
 use windlass_engine::{ActivityError, Clock, FailureKind, Json, Registry, Timestamp};
+
+use crate::ways::{migration_of, rollout};
 
 /// A run as it would go, with what was found out on the way.
 pub struct Draft {
@@ -44,7 +47,7 @@ pub type NoDraft = Unforeseeable<ActivityError>;
 const SETTLE: Spread = Spread { p50_seconds: 60, p90_seconds: 20 * 60 };
 
 /// A pool that renders, or nodes that change pools without a reboot.
-const MOVE: Spread = Spread { p50_seconds: 60, p90_seconds: 10 * 60 };
+pub(crate) const MOVE: Spread = Spread { p50_seconds: 60, p90_seconds: 10 * 60 };
 
 /// A pod that is started again, or a database that agrees.
 const POD: Spread = Spread { p50_seconds: 20, p90_seconds: 2 * 60 };
@@ -56,7 +59,10 @@ const ROLLOUT: Spread = Spread { p50_seconds: 2 * 60, p90_seconds: 6 * 60 };
 const COPY: Spread = Spread { p50_seconds: 10, p90_seconds: 60 };
 
 /// All nodes boot at once, and the API comes back with the control plane.
-const REBOOT_ALL: Spread = Spread { p50_seconds: 15 * 60, p90_seconds: 45 * 60 };
+pub(crate) const REBOOT_ALL: Spread = Spread { p50_seconds: 15 * 60, p90_seconds: 45 * 60 };
+
+/// A network plugin's pods start or restart on all nodes.
+pub(crate) const DAEMONS: Spread = Spread { p50_seconds: 5 * 60, p90_seconds: 20 * 60 };
 
 /// One read or one write.
 const QUICK: Spread = Spread { p50_seconds: 1, p90_seconds: 5 };
@@ -108,6 +114,7 @@ pub async fn draft(
         clock,
         estimates: estimates.clone(),
         hops: 0,
+        reboot_interval_seconds: migration_of(input).and_then(|input| input.reboot_interval_seconds).unwrap_or(0),
         waves: None,
         pools: Vec::new(),
         preflight: None,
@@ -134,6 +141,7 @@ struct Teller<'a> {
     estimates: Estimates,
     /// Control-plane updates that were foreseen so far.
     hops: u32,
+    reboot_interval_seconds: u32,
     waves: Option<Waves>,
     pools: Vec<PoolState>,
     preflight: Option<PreflightReport>,
@@ -280,9 +288,17 @@ impl Teller<'_> {
                 let pool = self.pools.iter().find(|known| Some(&known.name) == pool.as_ref());
                 pool.map_or(self.estimates.node, |pool| self.estimates.pool(pool.nodes, &pool.max_unavailable))
             }
-            "await-reboots" => REBOOT_ALL,
+            "await-live-phase" if asked.input.to().is_ok_and(|wait: AwaitLivePhase| wait.phase.reboots()) => {
+                rollout(&self.estimates, &self.pools)
+            }
+            "await-live-phase" => DAEMONS,
+            "await-reboots" => {
+                let hosts = asked.input.to().map_or(0, |wait: AwaitReboots| wait.boots.len() as u64);
+                let in_turn = u64::from(self.reboot_interval_seconds) * hosts.saturating_sub(1);
+                Spread { p50_seconds: REBOOT_ALL.p50_seconds + in_turn, p90_seconds: REBOOT_ALL.p90_seconds + in_turn }
+            }
             "await-ovn-members" | "kick-ovn-server" | "restart-ovs-pod" => POD,
-            "await-central-rollout" | "await-database-client" | "remove-kuryr-finalizers" => ROLLOUT,
+            "await-central-rollout" | "await-database-client" | "remove-kuryr-finalizers" | "report-kuryr-remains" => ROLLOUT,
             "back-up-ovn-database" | "look-at-ovn-directory" | "move-ovn-directory-aside" => COPY,
             _ => QUICK,
         }

@@ -3,7 +3,6 @@
 use windlass_activities::deadline::Deadline;
 use windlass_activities::estimate::Estimates;
 use windlass_activities::inventory::Inventory;
-use windlass_activities::kuryr::KuryrInventory;
 use windlass_activities::network::infer::Inferred;
 use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::network::switch::SwitchPlugin;
@@ -51,13 +50,14 @@ pub fn plan(found: &Findings<'_>) -> Plan {
     if let Some(central) = &found.draft.central {
         blockers.extend(central.blockers.iter().cloned());
         warnings.extend(central.warnings.iter().cloned());
+        warnings.extend(central.upgrade_advice().filter(|_| central.blockers.is_empty()).map(|it| format!("afterwards {it}")));
     }
     if let Some(migration) = &found.draft.migration {
         blockers.extend(migration.blockers.iter().cloned());
         warnings.extend(migration.warnings.iter().cloned());
     }
     blockers.extend(found.draft.adoption.iter().flat_map(|adoption| adoption.refusals.iter().cloned()));
-    warnings.extend(found.draft.kuryr.iter().flat_map(of_kuryr));
+    warnings.extend(found.draft.kuryr.iter().flat_map(crate::kuryr_to_ovn::report::warnings));
     warnings.extend(found.notes.iter().cloned());
     warnings.extend(learned(found, "resolve-path", |path: UpdatePath| path.notes));
     warnings.extend(learned(found, "resolve-target", |target: Target| target.notes));
@@ -163,6 +163,7 @@ fn facts(found: &Findings<'_>) -> Vec<String> {
     match &found.draft.migration {
         Some(migration) => {
             facts.extend(migration.pools.iter().map(of_pool));
+            facts.extend(crate::ways::reboots_per_node(found).map(|times| format!("reboots: {times} per node")));
             facts.extend(outage(found).map(of_outage));
         }
         None => facts.extend(learned(found, "list-pools", |pools: Vec<PoolState>| pools.iter().map(of_pool).collect())),
@@ -214,6 +215,7 @@ pub(crate) fn of_central(report: &CentralReport) -> Vec<String> {
     let central = &report.central;
     let version = central.version.as_ref().map_or_else(|| "of no known version".to_owned(), ToString::to_string);
     let mut lines = vec![format!("ovn-central {version}, NODE_IPS {}", list(&central.node_ips))];
+    lines.extend(report.installation.iter().map(ToString::to_string));
     for raft in &central.databases {
         let cluster = raft.cluster.map_or_else(|| "of no cluster".to_owned(), |cluster| format!("of cluster {cluster}"));
         let mut voters: Vec<_> = raft.voters().collect();
@@ -248,20 +250,6 @@ pub(crate) fn learned<T: serde::de::DeserializeOwned, R>(
 
 /// The keys of changes that are done, or owed.
 const OWED: [&str; 3] = [crate::kuryr_to_ovn::OWED, crate::network_migration::OWED, crate::ovn_central::OWED];
-
-/// What Kuryr has now; what it has when its turn comes is shown at the gate.
-fn of_kuryr(inventory: &KuryrInventory) -> Vec<String> {
-    let mut lines = vec![format!(
-        "Kuryr has {} with the tag {}; the gate clean-up-kuryr lists them again before they are deleted",
-        inventory.in_words(),
-        inventory.tag()
-    )];
-    if let Some((router, why)) = inventory.router.as_ref().and_then(|router| Some((router, router.stays.as_ref()?))) {
-        lines.push(format!("router {} ({}) stays: {why}", router.id, router.name));
-    }
-    lines.extend(inventory.not_ours.iter().map(|line| format!("{line}; it is not deleted")));
-    lines
-}
 
 fn restores(found: &Findings<'_>) -> Vec<String> {
     let held = found.draft.foresight.deeds.iter().filter_map(|deed| match &deed.what {

@@ -5,10 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::inventory::{KuryrInventory, KuryrNet, KuryrRouter, KuryrTrunk, Named, tag_of};
+use super::exposed::exposed;
+use super::inventory::{KuryrInventory, KuryrNet, KuryrRouter, KuryrTrunk, Named, TAG_PREFIX, tag_of};
+use super::remains::{KuryrRemains, node_rules, unused_ips};
 use crate::cluster::{Cluster, Query};
-use crate::openstack::{Balancer, Cloud, Network, Port, Resource, Router, SecurityGroup, SubnetPool, Trunk};
-use crate::views::{Infrastructure, KuryrLoadBalancer, KuryrNetwork, KuryrNetworkPolicy, View as _};
+use crate::openstack::{Balancer, Cloud, FloatingIp, Network, Port, Resource, Router, SecurityGroup, Subnet, SubnetPool, Trunk};
+use crate::views::{ClusterNetwork, Infrastructure, KuryrLoadBalancer, KuryrNetwork, KuryrNetworkPolicy, Service, View as _};
 
 /// How the installer describes a router that it made: that one was there before Kuryr, and other things hang on it.
 const INSTALLERS: &str = "Created By OpenShift Installer";
@@ -48,6 +50,8 @@ pub(super) struct InCluster {
     networks: Vec<KuryrNetwork>,
     balancers: Vec<KuryrLoadBalancer>,
     policies: Vec<KuryrNetworkPolicy>,
+    services: Vec<Service>,
+    config: ClusterNetwork,
 }
 
 impl InCluster {
@@ -65,6 +69,8 @@ impl InCluster {
             networks: cluster.list_if_served(&Query::default()).await?,
             balancers: cluster.list_if_served(&Query::default()).await?,
             policies: cluster.list_if_served(&Query::default()).await?,
+            services: cluster.list(&Query::default()).await?,
+            config: cluster.must_get(None, "cluster").await?,
         })
     }
 }
@@ -81,6 +87,10 @@ pub(super) struct InCloud {
     routers: BTreeMap<String, Router>,
     /// The routers that the service network hangs on.
     service_routers: BTreeSet<String>,
+    /// The networks that `routers` have an interface in.
+    routed: BTreeSet<String>,
+    subnets: Vec<Subnet>,
+    floating_ips: Vec<FloatingIp>,
 }
 
 impl InCloud {
@@ -95,8 +105,10 @@ impl InCloud {
             balancers: by_id(cloud.list(&[]).await?),
             groups: by_id(cloud.list(&tagged).await?),
             pools: cloud.list(&tagged).await?,
-            routers: BTreeMap::new(),
-            service_routers: BTreeSet::new(),
+            // Kuryr tags a subnet in a second request, and a service may use a floating IP that a person allocated.
+            subnets: cloud.list(&[]).await?,
+            floating_ips: cloud.list(&[]).await?,
+            ..Self::default()
         };
         complete(cloud, &mut found.networks, named.networks.iter().map(|net| net.status.net_id.as_str())).await?;
         complete(cloud, &mut found.groups, named.policies.iter().map(|policy| policy.status.security_group_id.as_str())).await?;
@@ -106,15 +118,38 @@ impl InCloud {
         }
         let routers = named.networks.iter().map(|net| net.status.router_id.as_str());
         complete(cloud, &mut found.routers, routers.chain(found.service_routers.iter().map(String::as_str))).await?;
+        for router in found.routers.keys() {
+            found.routed.extend(routed_by(cloud, router).await?);
+        }
         Ok(found)
     }
 }
 
+/// The ids of the networks that a router has an interface in.
+pub(super) async fn routed_by(cloud: &Cloud<'_>, router: &str) -> Result<BTreeSet<String>, ActivityError> {
+    let ports: Vec<Port> = cloud.list(&[("device_id", router)]).await?;
+    Ok(ports.into_iter().filter(Port::is_router_interface).map(|port| port.network_id).collect())
+}
+
+/// Why a router stays that connects these networks; `None` if there are none.
+pub(super) fn needed_for<'a>(networks: impl Iterator<Item = &'a String>) -> Option<String> {
+    let ids: Vec<&str> = networks.map(String::as_str).collect();
+    (!ids.is_empty())
+        .then(|| format!("it connects other networks ({}), which the nodes may depend on; leave them attached", ids.join(", ")))
+}
+
+/// The namespaces' networks that can be recognised in the cloud alone.
+pub(super) async fn namespace_networks(cloud: &Cloud<'_>, tag: &str) -> Result<Vec<KuryrNet>, ActivityError> {
+    let named = InCluster { cluster: tag.trim_start_matches(TAG_PREFIX).to_owned(), ..InCluster::default() };
+    Ok(judge(&named, &InCloud::read(cloud, tag, &named).await?)?.networks)
+}
+
 impl Port {
-    /// Whether a router has it.
+    /// Whether it is a router's interface, or the SNAT port that a distributed router adds and removes with one.
     pub(super) fn is_router_interface(&self) -> bool {
         let owner = self.device_owner.as_str();
-        owner.starts_with("network:router_interface") || owner == "network:ha_router_replicated_interface"
+        owner.starts_with("network:router_interface")
+            || matches!(owner, "network:ha_router_replicated_interface" | "network:router_centralized_snat")
     }
 
     /// Whether it comes and goes with its network.
@@ -163,6 +198,7 @@ pub(super) fn judge(named: &InCluster, found: &InCloud) -> Result<KuryrInventory
     let tag = tag_of(&named.cluster);
     let mut not_ours = Vec::new();
     let mut inventory = KuryrInventory { cluster: named.cluster.clone(), ..KuryrInventory::default() };
+    pools(&mut inventory, found, &mut not_ours);
     networks(&mut inventory, named, found, &tag, &mut not_ours);
     let of_kuryr: BTreeSet<&str> =
         inventory.networks.iter().chain(&inventory.services).flat_map(|net| &net.ports).map(String::as_str).collect();
@@ -170,11 +206,46 @@ pub(super) fn judge(named: &InCluster, found: &InCloud) -> Result<KuryrInventory
     inventory.trunks.sort_by(|a, b| a.id.cmp(&b.id));
     balancers(&mut inventory, named, found, &tag, &mut not_ours);
     groups(&mut inventory, named, found, &tag, &mut not_ours);
-    inventory.pools = found.pools.iter().map(name).collect();
-    inventory.pools.sort();
-    inventory.router = router(named, found, &tag)?;
+    inventory.router = router(&inventory, named, found, &tag)?;
+    inventory.remains = remains(&inventory, named, found, &tag);
     inventory.not_ours = not_ours;
     Ok(inventory)
+}
+
+fn pools(inventory: &mut KuryrInventory, found: &InCloud, not_ours: &mut Vec<String>) {
+    let pods = format!("{}-kuryr-pod-subnetpool", inventory.cluster);
+    for pool in &found.pools {
+        if pool.name == pods {
+            inventory.pools.push(name(pool));
+            inventory.pod_ranges.extend(pool.prefixes.iter().cloned());
+        } else {
+            not_ours.push(format!("subnet pool {} ({}) has the cluster's tag but is not Kuryr's {pods}", pool.id, pool.name));
+        }
+    }
+    inventory.pools.sort();
+}
+
+fn remains(inventory: &KuryrInventory, named: &InCluster, found: &InCloud, tag: &str) -> KuryrRemains {
+    let balancers = inventory.balancers.iter().map(|balancer| &balancer.id);
+    let balancers = balancers.chain(named.balancers.iter().map(|object| &object.status.loadbalancer.id));
+    let ports = balancers.filter_map(|id| found.balancers.get(id)).map(|balancer| balancer.vip_port_id.as_str()).collect();
+    let address = |object: &KuryrLoadBalancer| {
+        Some((format!("{}/{}", object.namespace_name(), object.name()), object.status.service_pub_ip_info.ip_addr.clone()?))
+    };
+    let exposed = exposed(&named.services, &named.balancers.iter().filter_map(address).collect(), &found.floating_ips, &ports);
+    KuryrRemains {
+        floating_ips: unused_ips(&found.floating_ips, tag, &exposed, &ports),
+        rules: node_rules(&named.cluster, found.groups.values(), &inventory.pod_ranges, &named.config),
+        exposed,
+    }
+}
+
+/// Whether it is what Kuryr calls a namespace's network: `UID/NAMESPACE`, or `ns/NAMESPACE-net` if an older release created it.
+fn is_namespace_network(name: &str) -> bool {
+    let Some((prefix, rest)) = name.split_once('/') else { return false };
+    let is_uid =
+        prefix.split('-').map(str::len).eq([8, 4, 4, 4, 12]) && prefix.chars().all(|c| c == '-' || c.is_ascii_hexdigit());
+    is_uid || (prefix == "ns" && rest.ends_with("-net"))
 }
 
 fn networks(inventory: &mut KuryrInventory, named: &InCluster, found: &InCloud, tag: &str, not_ours: &mut Vec<String>) {
@@ -184,11 +255,14 @@ fn networks(inventory: &mut KuryrInventory, named: &InCluster, found: &InCloud, 
         of_it.extend(Some(network.status.subnet_id.as_str()).filter(|id| !id.is_empty()));
     }
     let services = service_network(&named.cluster);
+    let from_pool = found.subnets.iter().filter(|subnet| inventory.pools.iter().any(|pool| pool.id == subnet.subnetpool_id));
+    let from_pool: BTreeSet<&String> = from_pool.map(|subnet| &subnet.network_id).collect();
     for net in found.networks.values() {
         let is_services = net.name == services;
         let is_named = subnets.contains_key(net.id.as_str());
         // A namespace that was deleted while Kuryr was down has left its network, and nothing names it any more.
-        let is_orphan = net.name.starts_with("ns/") && net.name.ends_with("-net");
+        // Only the name identifies one that never got its subnet.
+        let is_orphan = from_pool.contains(&net.id) || is_namespace_network(&net.name);
         if !is_services && !is_named && !is_orphan {
             continue;
         }
@@ -219,8 +293,14 @@ fn carried(trunk: &Trunk, of_kuryr: &BTreeSet<&str>) -> KuryrTrunk {
 fn balancers(inventory: &mut KuryrInventory, named: &InCluster, found: &InCloud, tag: &str, not_ours: &mut Vec<String>) {
     for balancer in found.balancers.values() {
         let by = named.balancers.iter().find(|object| object.status.loadbalancer.id == balancer.id);
+        let is_kuryrs =
+            by.is_some() || inventory.services.as_ref().is_some_and(|net| net.subnets.contains(&balancer.vip_subnet_id));
         match by {
-            _ if balancer.carries(tag) => inventory.balancers.push(name(balancer)),
+            _ if is_kuryrs && balancer.carries(tag) => inventory.balancers.push(name(balancer)),
+            None if balancer.carries(tag) => not_ours.push(format!(
+                "load balancer {} ({}) has the cluster's tag but is not in Kuryr's service network",
+                balancer.id, balancer.name
+            )),
             Some(by) => not_ours.push(format!(
                 "load balancer {} ({}) belongs to KuryrLoadBalancer {}/{} but lacks the tag {tag}",
                 balancer.id,
@@ -253,7 +333,12 @@ fn groups(inventory: &mut KuryrInventory, named: &InCluster, found: &InCloud, ta
 
 /// The one router that all of Kuryr's networks hang on; one that is named and gone is none. The vendor takes the first that is named, and
 /// an empty name if there is none.
-fn router(named: &InCluster, found: &InCloud, tag: &str) -> Result<Option<KuryrRouter>, ActivityError> {
+fn router(
+    inventory: &KuryrInventory,
+    named: &InCluster,
+    found: &InCloud,
+    tag: &str,
+) -> Result<Option<KuryrRouter>, ActivityError> {
     let by_cluster = named.networks.iter().map(|net| net.status.router_id.as_str());
     let ids: BTreeSet<&str> = by_cluster.chain(found.service_routers.iter().map(String::as_str)).collect();
     let there: Vec<&Router> = ids.into_iter().filter_map(|id| found.routers.get(id)).collect();
@@ -269,7 +354,8 @@ fn router(named: &InCluster, found: &InCloud, tag: &str) -> Result<Option<KuryrR
     let stays = if router.description == INSTALLERS {
         Some("the installer created it".to_owned())
     } else if carries(router, tag) {
-        None
+        let is_kuryrs = |id: &String| inventory.networks.iter().chain(&inventory.services).any(|net| net.id == *id);
+        needed_for(found.routed.iter().filter(|id| !is_kuryrs(id)))
     } else {
         Some(format!("it lacks the tag {tag}"))
     };

@@ -6,10 +6,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe};
 
-use super::capture::carries;
+use super::capture::{carries, namespace_networks, needed_for, routed_by};
 use crate::cluster::Cluster;
 use crate::openstack::{Balancer, CallFailed, Cloud, Network, Resource, Router, SecurityGroup, SubnetPool};
 use crate::requests::ASSUMED;
+use crate::shell::quote;
 
 /// How soon an object that is still needed, or still being deleted, is looked at again.
 const PAUSE: Duration = Duration::from_secs(10);
@@ -65,7 +66,7 @@ impl fmt::Display for CloudKind {
     }
 }
 
-/// Deletes one object of the cloud that carries this cluster's tag, and waits until it is gone.
+/// Deletes one object of the cloud that carries this cluster's tag, and waits until it is gone. A router that is in use is kept.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DeleteCloudObject {
     /// The cloud's name in `clouds.yaml`.
@@ -80,13 +81,16 @@ pub struct DeleteCloudObject {
     pub name: String,
 }
 
-/// That it is not there any more.
+/// That it is not there any more, unless it was `kept`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CloudObjectGone {
     /// Whether it was gone before anything was asked for.
     pub already: bool,
     /// What was seen.
     pub evidence: String,
+    /// Whether it is a router that is in use, and was not deleted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub kept: bool,
 }
 
 /// What is seen of an object.
@@ -103,7 +107,8 @@ impl Activity for DeleteCloudObject {
     type Output = CloudObjectGone;
 
     fn summary(&self) -> String {
-        format!("delete {} {} ({}) in cloud {}", self.kind, self.name, self.id, self.cloud)
+        let unless = if self.kind == CloudKind::Router { ", unless it is in use" } else { "" };
+        format!("delete {} {} ({}) in cloud {}{unless}", self.kind, self.name, self.id, self.cloud)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -111,7 +116,7 @@ impl Activity for DeleteCloudObject {
     }
 
     fn assumed(&self) -> Option<CloudObjectGone> {
-        Some(CloudObjectGone { already: false, evidence: ASSUMED.to_owned() })
+        Some(CloudObjectGone { kept: false, already: false, evidence: ASSUMED.to_owned() })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<CloudObjectGone, ActivityError> {
@@ -119,7 +124,11 @@ impl Activity for DeleteCloudObject {
         let (mut already, mut asked) = (true, false);
         loop {
             let Some(look) = self.look(&cloud).await? else {
-                return Ok(CloudObjectGone { already, evidence: format!("{} {} does not exist", self.kind, self.id) });
+                return Ok(CloudObjectGone {
+                    kept: false,
+                    already,
+                    evidence: format!("{} {} does not exist", self.kind, self.id),
+                });
             };
             already = false;
             if look.state.starts_with("PENDING") {
@@ -130,11 +139,22 @@ impl Activity for DeleteCloudObject {
                 return Err(self.not_ours());
             } else if look.state == "ERROR" && asked {
                 return Err(self.broken());
+            } else if self.kind == CloudKind::Router
+                && let Some(why) = needed_for(routed_by(&cloud, &self.id).await?.iter())
+            {
+                // Kuryr's subnets are detached by now. An earlier release listed the router without checking for others.
+                return Ok(self.kept(&why));
             } else {
                 match self.ask(&cloud).await {
                     Ok(()) if self.kind == CloudKind::LoadBalancer => asked = true,
                     Ok(()) => continue,
+                    Err(CallFailed::Conflict(said)) if self.kind == CloudKind::Router => {
+                        return Ok(
+                            self.kept(&format!("it is in use ({said}), and the nodes may depend on it; leave it as it is"))
+                        );
+                    }
                     Err(CallFailed::Conflict(said)) => {
+                        self.check_no_network_was_missed(&cloud).await?;
                         cx.progress(format!("{} {} is still in use: {said}", self.kind, self.name));
                     }
                     Err(CallFailed::Other(error)) => return Err(error),
@@ -147,7 +167,9 @@ impl Activity for DeleteCloudObject {
     async fn probe(&self, cx: ActivityContext<Cluster>) -> Result<Probe<CloudObjectGone>, ActivityError> {
         let evidence = format!("{} {} does not exist", self.kind, self.id);
         Ok(match self.look(&cx.world().cloud(&self.cloud).await?).await? {
-            None => Probe::Happened { output: CloudObjectGone { already: false, evidence: evidence.clone() }, evidence },
+            None => {
+                Probe::Happened { output: CloudObjectGone { kept: false, already: false, evidence: evidence.clone() }, evidence }
+            }
             Some(look) if look.state.is_empty() => Probe::DidNotHappen(format!("{} {} still exists", self.kind, self.id)),
             Some(look) => Probe::DidNotHappen(format!("{} {} is {}", self.kind, self.id, look.state)),
         })
@@ -184,6 +206,35 @@ impl DeleteCloudObject {
             CloudKind::Router => cloud.delete::<Router>(&self.id, query).await,
         };
         deleted.map(drop)
+    }
+
+    /// Security groups and subnet pools go after the networks that use them, so waiting does not help if one of those is left.
+    async fn check_no_network_was_missed(&self, cloud: &Cloud<'_>) -> Result<(), ActivityError> {
+        if !matches!(self.kind, CloudKind::SecurityGroup | CloudKind::SubnetPool) {
+            return Ok(());
+        }
+        let missed = namespace_networks(cloud, &self.tag).await?;
+        if missed.is_empty() {
+            return Ok(());
+        }
+        let missed: Vec<String> = missed.iter().map(|net| format!("{} ({})", net.id, net.name)).collect();
+        let message = format!(
+            "{} {} is still in use, and Kuryr has networks that this run did not delete: {}; end this run, then list and delete them \
+             with `windlass adopt-procedure kuryr-to-ovn --os-cloud {}`",
+            self.kind,
+            self.name,
+            missed.join(", "),
+            quote(&self.cloud)
+        );
+        Err(ActivityError::permanent("missed-networks", message))
+    }
+
+    fn kept(&self, why: &str) -> CloudObjectGone {
+        CloudObjectGone {
+            kept: true,
+            already: false,
+            evidence: format!("{} {} ({}) stays: {why}", self.kind, self.id, self.name),
+        }
     }
 
     fn not_ours(&self) -> ActivityError {

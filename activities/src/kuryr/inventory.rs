@@ -4,6 +4,11 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use super::remains::KuryrRemains;
+
+/// What precedes a cluster's name in its tag.
+pub(super) const TAG_PREFIX: &str = "openshiftClusterID=";
+
 /// Everything of Kuryr's in the cloud that belongs to one cluster, each list in the order of its ids.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct KuryrInventory {
@@ -23,9 +28,15 @@ pub struct KuryrInventory {
     pub groups: Vec<Named>,
     /// Pools of addresses for subnets.
     pub pools: Vec<Named>,
-    /// What the cluster's own objects name although it does not carry the cluster's tag, one line each: left alone.
+    /// What has the cluster's tag or is of Kuryr's making, but not both, one line each: left alone.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_ours: Vec<String>,
+    /// The ranges of the subnet pools.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pod_ranges: Vec<String>,
+    /// What the clean-up does not delete.
+    #[serde(default, skip_serializing_if = "KuryrRemains::is_empty")]
+    pub remains: KuryrRemains,
 }
 
 /// An object of the cloud.
@@ -95,6 +106,12 @@ impl KuryrInventory {
         // What was learned of the router last holds: it may have got a description.
         self.router = later.router.or(self.router);
         self.not_ours = self.not_ours.into_iter().chain(later.not_ours).collect::<BTreeSet<_>>().into_iter().collect();
+        merge_ids(&mut self.pod_ranges, later.pod_ranges);
+        let mut addresses = self.remains.addresses_before();
+        self.remains = later.remains;
+        for service in &mut self.remains.exposed {
+            service.before = service.before.take().or_else(|| addresses.remove(&service.name));
+        }
         self
     }
 
@@ -113,7 +130,7 @@ impl KuryrInventory {
         )
     }
 
-    /// That nothing of it is there any more.
+    /// Whether nothing is left for the clean-up to delete.
     pub fn is_empty(&self) -> bool {
         self.networks.is_empty()
             && self.services.is_none()
@@ -127,7 +144,7 @@ impl KuryrInventory {
 
 /// The tag that everything of a cluster carries.
 pub(super) fn tag_of(cluster: &str) -> String {
-    format!("openshiftClusterID={cluster}")
+    format!("{TAG_PREFIX}{cluster}")
 }
 
 fn merge_nets(a: &mut KuryrNet, b: KuryrNet) {

@@ -7,10 +7,12 @@
 pub mod capture;
 pub mod delete;
 pub mod detach;
+pub mod exposed;
 pub mod finalizers;
 mod inventory;
 mod permissions;
 pub mod ports;
+pub mod remains;
 pub mod sweep;
 
 use std::sync::Arc;
@@ -32,5 +34,6 @@ pub(crate) fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
         .activity::<finalizers::RemoveFinalizers>(cluster)
         .activity::<finalizers::DeleteGatewayService>(cluster)
         .activity::<ports::DeletePorts>(cluster)
+        .activity::<remains::ReportRemains>(cluster)
         .activity::<sweep::SweepKuryr>(cluster)
 }

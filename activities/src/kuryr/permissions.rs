@@ -5,13 +5,19 @@ use super::delete::DeleteCloudObject;
 use super::detach::{DetachSubnet, RemoveSubPorts};
 use super::finalizers::{DeleteGatewayService, RemoveFinalizers};
 use super::ports::DeletePorts;
+use super::remains::ReportRemains;
 use super::sweep::SweepKuryr;
 use crate::rbac::{CONFIG, Permission, on, within};
 
 const OPENSTACK: &str = "openstack.org";
 const NETWORKING: &str = "networking.k8s.io";
 
-const NAMED: [Permission; 4] = [
+const READ_NETWORK: Permission = on("get", CONFIG, "networks").named("cluster");
+const LIST_SERVICES: Permission = on("list", "", "services");
+
+const NAMED: [Permission; 6] = [
+    READ_NETWORK,
+    LIST_SERVICES,
     on("get", CONFIG, "infrastructures").named("cluster"),
     on("list", OPENSTACK, "kuryrnetworks"),
     on("list", OPENSTACK, "kuryrloadbalancers"),
@@ -20,7 +26,7 @@ const NAMED: [Permission; 4] = [
 
 /// Cluster-wide, because Kuryr's finalizers are in every namespace.
 const FINALIZERS: [Permission; 14] = [
-    on("list", "", "services"),
+    LIST_SERVICES,
     on("patch", "", "services"),
     on("list", "", "pods"),
     on("patch", "", "pods"),
@@ -42,7 +48,8 @@ pub(crate) fn needed_by(activity: &str) -> Option<Vec<Permission>> {
         within("openshift-kuryr", "get", "", "services").named("service-subnet-gateway-ip"),
         within("openshift-kuryr", "delete", "", "services").named("service-subnet-gateway-ip"),
     ];
-    let table: [(_, &[Permission]); 8] = [
+    let table: [(_, &[Permission]); 9] = [
+        (ReportRemains::NAME, &[READ_NETWORK, LIST_SERVICES]),
         (CaptureKuryr::NAME, &NAMED),
         (SweepKuryr::NAME, &NAMED),
         (RemoveFinalizers::NAME, &FINALIZERS),

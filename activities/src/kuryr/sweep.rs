@@ -7,6 +7,9 @@ use super::capture::{InCloud, InCluster, judge};
 use super::inventory::{KuryrInventory, tag_of};
 use crate::cluster::Cluster;
 
+/// What the clean-up deletes.
+const DELETED: &str = "Kuryr's networks, load balancers, security groups and subnet pools";
+
 /// How many objects of a kind a message names.
 const NAMED: usize = 5;
 
@@ -31,7 +34,7 @@ impl Activity for SweepKuryr {
     type Output = KuryrSwept;
 
     fn summary(&self) -> String {
-        format!("check that nothing of Kuryr is left in cloud {}", self.cloud)
+        format!("check that {DELETED} are gone from cloud {}", self.cloud)
     }
 
     fn assumed(&self) -> Option<KuryrSwept> {
@@ -57,7 +60,7 @@ impl Activity for SweepKuryr {
         let stays = stays.into_iter().chain(left.not_ours).collect::<Vec<_>>();
         let stays = if stays.is_empty() { String::new() } else { format!("; left alone: {}", stays.join("; ")) };
         Ok(KuryrSwept {
-            evidence: format!("nothing of Kuryr with the tag {} is left in cloud {}{stays}", tag_of(&named.cluster), self.cloud),
+            evidence: format!("{DELETED} with the tag {} are gone from cloud {}{stays}", tag_of(&named.cluster), self.cloud),
         })
     }
 }

@@ -14,5 +14,6 @@ pub(crate) use calls::Clouds;
 pub use calls::{CallFailed, Cloud};
 pub use clouds::{CloudAccess, Secret};
 pub use objects::{
-    Balancer, GroupRule, Network, Port, Resource, Router, SecurityGroup, Server, Service, SubPort, Subnet, SubnetPool, Trunk,
+    Balancer, FloatingIp, GroupRule, Network, Port, Resource, Router, SecurityGroup, Server, Service, SubPort, Subnet,
+    SubnetPool, Trunk,
 };

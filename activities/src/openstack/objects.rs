@@ -115,6 +115,8 @@ object! {
     Subnet {
         /// The network's id.
         network_id: String,
+        /// The pool that its addresses came from, if any.
+        subnetpool_id: String,
     }
 }
 resource!(Subnet, Network, "subnets", "subnets", "subnet");
@@ -178,6 +180,8 @@ resource!(SecurityGroup, Network, "security-groups", "security_groups", "securit
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GroupRule {
+    /// Its id.
+    pub id: String,
     /// `ingress`, `egress`.
     pub direction: String,
     /// `IPv4`, `IPv6`.
@@ -197,7 +201,10 @@ pub struct GroupRule {
 
 object! {
     /// A pool that subnets get their addresses from.
-    SubnetPool {}
+    SubnetPool {
+        /// The ranges that it divides.
+        prefixes: Vec<String>,
+    }
 }
 resource!(SubnetPool, Network, "subnetpools", "subnetpools", "subnetpool");
 
@@ -208,9 +215,26 @@ object! {
         description: String,
         /// `ACTIVE`, `PENDING_DELETE`, `ERROR`.
         provisioning_status: String,
+        /// The subnet that its own address is in.
+        vip_subnet_id: String,
+        /// The port that has that address.
+        vip_port_id: String,
     }
 }
 resource!(Balancer, LoadBalancer, "lbaas/loadbalancers", "loadbalancers", "loadbalancer");
+
+object! {
+    /// An external address that is forwarded to a port.
+    FloatingIp {
+        /// `198.51.100.7`.
+        floating_ip_address: String,
+        /// Empty while it is not attached.
+        port_id: String,
+        /// Free text; `kuryr_lb` if Kuryr allocated it.
+        description: String,
+    }
+}
+resource!(FloatingIp, Network, "floatingips", "floatingips", "floatingip");
 
 object! {
     /// A virtual machine.

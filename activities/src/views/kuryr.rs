@@ -72,6 +72,17 @@ pub struct KuryrLoadBalancerStatus {
     /// The load balancer itself.
     #[serde(deserialize_with = "super::nullable")]
     pub loadbalancer: CloudId,
+    /// The floating IP of a service of type `LoadBalancer`.
+    #[serde(deserialize_with = "super::nullable")]
+    pub service_pub_ip_info: KuryrPublicIp,
+}
+
+/// The floating IP that Kuryr attached to a load balancer.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KuryrPublicIp {
+    /// `198.51.100.7`.
+    pub ip_addr: Option<String>,
 }
 
 /// The id of an object of the cloud.

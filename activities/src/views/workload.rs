@@ -149,6 +149,9 @@ pub struct Service {
     /// What is wished.
     #[serde(deserialize_with = "super::nullable")]
     pub spec: ServiceSpec,
+    /// Observed state (`status`).
+    #[serde(deserialize_with = "super::nullable")]
+    pub status: k8s_openapi::api::core::v1::ServiceStatus,
 }
 view!(Service, Namespaced, "", "v1", "Service", "services");
 
@@ -156,6 +159,15 @@ view!(Service, Namespaced, "", "v1", "Service", "services");
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ServiceSpec {
+    /// `ClusterIP`, `LoadBalancer`.
+    #[serde(rename = "type", deserialize_with = "super::nullable")]
+    pub kind: String,
+    /// The external address that is requested, if any.
+    #[serde(rename = "loadBalancerIP", deserialize_with = "super::nullable")]
+    pub load_balancer_ip: String,
+    /// Set if a controller other than the cloud's is to provide the load balancer.
+    #[serde(deserialize_with = "super::nullable")]
+    pub load_balancer_class: String,
     /// Labels that they have; none if others say who answers.
     #[serde(deserialize_with = "super::nullable")]
     pub selector: BTreeMap<String, String>,

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use windlass_activities::shell::quote;
-use windlass_engine::Json;
+use windlass_engine::{Json, OpenRun, RunEnd};
 
 /// `4.16.11 to 4.18.5`, from a report or from what a workflow of an earlier build returned; `None` if there is nothing to say.
 pub(crate) fn result(output: &Json) -> Option<String> {
@@ -16,6 +16,15 @@ pub(crate) fn result(output: &Json) -> Option<String> {
         None => name(report.get("to")?)?,
     };
     Some(format!("{from} to {to}"))
+}
+
+/// What a completed run leaves for a person to do, line by line.
+pub(crate) fn follow_up(run: &OpenRun) -> Vec<String> {
+    let Some(RunEnd::Completed(output)) = &run.ended else { return Vec::new() };
+    let report = output.to_value();
+    let lines = report["follow_up"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    // Names come from the cloud, and must not start a line that looks like a command.
+    lines.map(|line| line.replace('\n', " ")).collect()
 }
 
 /// What ended a run, and the command that continues with what is left, which workflows put on a line of its own.

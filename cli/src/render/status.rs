@@ -13,7 +13,7 @@ use crate::printable::{Printable, quoted};
 use crate::render::cause::{Outlook, Situation, rough};
 use crate::render::list::{Row, ago};
 use crate::render::mirror::MirrorStanding;
-use crate::render::result::result;
+use crate::render::result::{follow_up, result};
 use crate::render::schedule::Schedule;
 use crate::render::wrap::wrap;
 use crate::render::{change, logbook, options, parked, rollout};
@@ -196,6 +196,7 @@ impl Standing<'_> {
                 RunEnd::Failed(error) | RunEnd::Cancelled(error) => rows.push(("error", error.clone())),
             }
         }
+        rows.extend(follow_up(state).into_iter().map(|line| ("", line)));
         let mut text = String::new();
         for (name, value) in rows {
             text.line(format!("{name:<HEAD$}{value}"));

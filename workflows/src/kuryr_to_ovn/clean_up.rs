@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use windlass_activities::kuryr::delete::{CloudKind, DeleteCloudObject};
+use windlass_activities::kuryr::delete::{CloudKind, CloudObjectGone, DeleteCloudObject};
 use windlass_activities::kuryr::detach::{DetachSubnet, RemoveSubPorts};
 use windlass_activities::kuryr::finalizers::{DeleteGatewayService, Finalized, RemoveFinalizers};
 use windlass_activities::kuryr::ports::DeletePorts;
@@ -10,6 +10,7 @@ use windlass_activities::kuryr::sweep::SweepKuryr;
 use windlass_activities::kuryr::{KuryrInventory, KuryrNet, Named};
 use windlass_engine::{Approval, WorkflowContext, WorkflowResult};
 
+use super::report::router_stays;
 use crate::limits::WAIT_RETRIES;
 use crate::network_migration::Exchange;
 use crate::retry_or_ask::retry_or_ask;
@@ -35,8 +36,12 @@ pub(super) struct CleanUp<'a> {
 }
 
 impl CleanUp<'_> {
-    /// Deletes everything, and returns what the last look saw.
-    pub(super) async fn carry_out(&self, exchange: &Exchange<'_>, namespace: Option<String>) -> WorkflowResult<String> {
+    /// Deletes everything, and says why the router stays, if it does.
+    pub(super) async fn carry_out(
+        &self,
+        exchange: &mut Exchange<'_>,
+        namespace: Option<String>,
+    ) -> WorkflowResult<Option<String>> {
         self.services(exchange, namespace).await?;
         self.pods().await?;
         for net in &self.inventory.networks {
@@ -49,8 +54,8 @@ impl CleanUp<'_> {
         let swept =
             retry_or_ask(self.ctx, "sweep", |_| self.ctx.run(sweep.clone()).timeout(NETWORK_LIMIT).retry(WAIT_RETRIES)).await?;
         self.strip(Finalized::Networks).await?;
-        self.router().await?;
-        Ok(swept.evidence)
+        exchange.evidence.push(swept.evidence);
+        self.router().await
     }
 
     /// Services, their load balancers, the namespace of Kuryr's pods, and the network that services have their addresses in.
@@ -103,7 +108,7 @@ impl CleanUp<'_> {
         if let Some(router) = &self.inventory.router {
             self.detach(net, &router.id).await?;
         }
-        self.delete(CloudKind::Network, &Named { id: net.id.clone(), name: net.name.clone() }).await
+        self.delete(CloudKind::Network, &Named { id: net.id.clone(), name: net.name.clone() }).await.map(drop)
     }
 
     async fn detach(&self, net: &KuryrNet, router: &str) -> WorkflowResult<()> {
@@ -121,13 +126,14 @@ impl CleanUp<'_> {
         Ok(())
     }
 
-    /// The router of Kuryr's own; one that was there before stays.
-    async fn router(&self) -> WorkflowResult<()> {
+    /// Deletes a router that only Kuryr used, or says why it stays.
+    async fn router(&self) -> WorkflowResult<Option<String>> {
         match &self.inventory.router {
             Some(router) if router.stays.is_none() => {
-                self.delete(CloudKind::Router, &Named { id: router.id.clone(), name: router.name.clone() }).await
+                let outcome = self.delete(CloudKind::Router, &Named { id: router.id.clone(), name: router.name.clone() }).await?;
+                Ok(outcome.kept.then_some(outcome.evidence))
             }
-            Some(_) | None => Ok(()),
+            Some(_) | None => Ok(router_stays(self.inventory)),
         }
     }
 
@@ -137,12 +143,12 @@ impl CleanUp<'_> {
             for object in few {
                 deletions.push(self.delete(kind, object));
             }
-            self.ctx.all(deletions).await.into_iter().collect::<WorkflowResult<Vec<()>>>()?;
+            self.ctx.all(deletions).await.into_iter().collect::<WorkflowResult<Vec<_>>>()?;
         }
         Ok(())
     }
 
-    async fn delete(&self, kind: CloudKind, object: &Named) -> WorkflowResult<()> {
+    async fn delete(&self, kind: CloudKind, object: &Named) -> WorkflowResult<CloudObjectGone> {
         let step = DeleteCloudObject {
             cloud: self.cloud.to_owned(),
             tag: self.inventory.tag(),
@@ -151,7 +157,7 @@ impl CleanUp<'_> {
             name: object.name.clone(),
         };
         let run = |_| self.ctx.run(step.clone()).approved(self.approval).timeout(BALANCER_LIMIT).retry(WAIT_RETRIES);
-        retry_or_ask(self.ctx, &format!("delete-{}", object.id), run).await.map(drop)
+        retry_or_ask(self.ctx, &format!("delete-{}", object.id), run).await
     }
 
     async fn strip(&self, of: Finalized) -> WorkflowResult<()> {

@@ -1,14 +1,16 @@
-//! `kuryr-to-ovn`: the network goes from Kuryr to OVN-Kubernetes as it goes from OpenShift SDN, and then everything that Kuryr made in
+//! `kuryr-to-ovn`: the network goes from Kuryr to OVN-Kubernetes as it goes from OpenShift SDN, and then what Kuryr made in
 //! the cloud is deleted by ids that were written down before. Source: the vendor's "Migrating from the Kuryr network plugin"; what is
 //! done otherwise, and why, is in docs/kuryr-to-ovn.md.
 
 mod clean_up;
+pub(crate) mod report;
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::kuryr::KuryrInventory;
 use windlass_activities::kuryr::capture::CaptureKuryr;
+use windlass_activities::kuryr::remains::{KuryrRemains, ReportRemains};
 use windlass_activities::network::NetworkPlugin;
 use windlass_engine::{Gate, WorkflowContext, WorkflowResult};
 
@@ -39,13 +41,26 @@ pub struct KuryrMigration {
     pub migration: NetworkMigration,
 }
 
+/// The result of the migration.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct KuryrMigrated {
+    /// As for any other plugin.
+    #[serde(flatten)]
+    pub migrated: NetworkMigrated,
+    /// The services' addresses and what stays in the cloud, one line each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub follow_up: Vec<String>,
+}
+
 /// Migrates a cluster from Kuryr to OVN-Kubernetes.
-pub async fn kuryr_to_ovn(ctx: WorkflowContext, input: KuryrMigration) -> WorkflowResult<NetworkMigrated> {
+pub async fn kuryr_to_ovn(ctx: WorkflowContext, input: KuryrMigration) -> WorkflowResult<KuryrMigrated> {
     let mut changes = TemporaryChanges::default();
     let exchange = Exchange::new(&ctx, &input.migration, NetworkPlugin::Kuryr, NetworkPlugin::OvnKubernetes);
     let mut exchange = exchange.on_cloud(&input.cloud);
     let done = carry_out(&ctx, &mut exchange, &input, &mut changes).await;
-    exchange.end(changes, done).await
+    let mut follow_up = Vec::new();
+    let migrated = exchange.end(changes, done.map(|lines| follow_up = lines)).await?;
+    Ok(KuryrMigrated { migrated, follow_up })
 }
 
 async fn carry_out(
@@ -53,7 +68,7 @@ async fn carry_out(
     exchange: &mut Exchange<'_>,
     input: &KuryrMigration,
     changes: &mut TemporaryChanges,
-) -> WorkflowResult<()> {
+) -> WorkflowResult<Vec<String>> {
     let cloud = &input.cloud;
     // Before anything is changed: the objects that name all of this in the cluster are deleted in the end.
     let (before, namespace) = if input.migration.adopt {
@@ -72,12 +87,28 @@ async fn carry_out(
     exchange.end_migration().await?;
     // Pods and services came and went since.
     let inventory = before.and(capture(ctx, cloud, "after").await?);
-    let approval = ctx.gate(Gate::new(CLEAN_UP_GATE, question(cloud, &inventory))).await?;
+    let approval = ctx.gate(Gate::new(CLEAN_UP_GATE, report::question(cloud, &inventory))).await?;
     let clean_up = CleanUp { ctx, cloud, inventory: &inventory, approval: &approval };
-    let evidence = clean_up.carry_out(exchange, namespace).await?;
-    exchange.evidence.push(evidence);
+    let router = clean_up.carry_out(exchange, namespace).await?;
     ctx.give_back(OWED);
-    exchange.healthy("at-the-end").await
+    let mut follow_up = Vec::new();
+    if ctx.patched("kuryr-remains-reported") {
+        follow_up = report::follow_up(cloud, &remains(ctx, cloud, &inventory).await?);
+    }
+    follow_up.extend(router.into_iter().chain(report::left_alone(&inventory)));
+    exchange.healthy("at-the-end").await?;
+    Ok(follow_up)
+}
+
+async fn remains(ctx: &WorkflowContext, cloud: &str, inventory: &KuryrInventory) -> WorkflowResult<KuryrRemains> {
+    ctx.status("checking the addresses of services of type LoadBalancer");
+    let report = ReportRemains {
+        cloud: cloud.to_owned(),
+        cluster: inventory.cluster.clone(),
+        addresses: inventory.remains.addresses_before(),
+        pod_ranges: inventory.pod_ranges.clone(),
+    };
+    retry_or_ask(ctx, "remains", |_| ctx.run(report.clone()).timeout(CAPTURE_LIMIT).retry(WAIT_RETRIES)).await
 }
 
 async fn capture(ctx: &WorkflowContext, cloud: &str, when: &str) -> WorkflowResult<KuryrInventory> {
@@ -88,25 +119,4 @@ async fn capture(ctx: &WorkflowContext, cloud: &str, when: &str) -> WorkflowResu
 
 fn owed(cloud: &str) -> String {
     format!("what Kuryr created in cloud {cloud} is still there, but no longer needed. To continue deleting it: windlass resume")
-}
-
-fn question(cloud: &str, inventory: &KuryrInventory) -> String {
-    let router = match &inventory.router {
-        None => "no router".to_owned(),
-        Some(router) => match &router.stays {
-            Some(why) => format!("not router {} ({}): {why}", router.id, router.name),
-            None => format!("router {} ({})", router.id, router.name),
-        },
-    };
-    let mut text = format!(
-        "Delete what Kuryr created in cloud {cloud}?\nThese are {}, and {router}. Each is deleted by its id, and only if it has the tag {}, so \
-         no other cluster in the project is affected. This can't be undone. Rejecting ends the run.",
-        inventory.in_words(),
-        inventory.tag()
-    );
-    for line in &inventory.not_ours {
-        text.push_str("\nNot deleted: ");
-        text.push_str(line);
-    }
-    text
 }

@@ -28,6 +28,7 @@ fn in_cluster() -> InCluster {
         networks: vec![net("shop", "net-1"), net("gone", "net-9"), net("odd", "net-3")],
         balancers: vec![read(balancer)],
         policies: vec![read(policy)],
+        ..InCluster::default()
     }
 }
 
@@ -36,7 +37,7 @@ fn in_cloud() -> InCloud {
         read(json!({"id": id, "name": name, "description": description, "tags": [tag]}))
     };
     let balancer = |id: &str, tags: &[&str], description: &str| -> Balancer {
-        read(json!({"id": id, "name": id, "tags": tags, "description": description, "provisioning_status": "ACTIVE"}))
+        read(json!({"id": id, "name": id, "tags": tags, "description": description, "vip_subnet_id": "sub-net-5"}))
     };
     InCloud {
         networks: by_id(vec![
@@ -68,9 +69,10 @@ fn in_cloud() -> InCloud {
             group("sg-4", "ocp-1-worker", "", TAG),
             group("sg-5", "sg-other", "Kuryr-Kubernetes Network Policy deny SG", OTHER),
         ]),
-        pools: vec![read(json!({"id": "pool-1", "name": "pods", "tags": [TAG]}))],
+        pools: vec![read(json!({"id": "pool-1", "name": "ocp-1-kuryr-pod-subnetpool", "tags": [TAG]}))],
         routers: by_id(vec![read(json!({"id": "router-1", "name": "r", "description": "", "tags": [TAG]}))]),
         service_routers: BTreeSet::from(["router-1".to_owned()]),
+        ..InCloud::default()
     }
 }
 

@@ -1,0 +1,147 @@
+//! What the clean-up does not delete: floating IPs, which can't be had back once released, and rules in the nodes' security groups, which
+//! have no tag to prove who created them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use ipnet::IpNet;
+use serde::{Deserialize, Serialize};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::capture::carries;
+use super::exposed::{ExposedService, exposed};
+use super::inventory::{Named, tag_of};
+use crate::cluster::{Cluster, Query};
+use crate::openstack::{FloatingIp, GroupRule, SecurityGroup};
+use crate::views::{ClusterNetwork, Service};
+
+/// How Kuryr describes the floating IPs that it allocates.
+const ALLOCATED_BY_KURYR: &str = "kuryr_lb";
+
+/// The ports of nodes that the network operator opens to Kuryr's pods: DNS, etcd and metrics.
+const FROM_PODS: [(u16, u16); 7] =
+    [(53, 53), (1936, 1936), (2379, 2379), (9000, 9999), (10250, 10250), (10257, 10257), (10259, 10259)];
+
+/// The ports that it opens to Kuryr's load balancers: etcd and the API.
+const FROM_SERVICES: [(u16, u16); 2] = [(2379, 2379), (6443, 6443)];
+
+/// Twice the longest pause between two attempts of Kubernetes' service controller.
+const ADDRESS_MINUTES: u64 = 10;
+
+const PAUSE: Duration = Duration::from_secs(20);
+
+/// What a person has to take care of after the migration.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct KuryrRemains {
+    /// The services of type `LoadBalancer`.
+    pub exposed: Vec<ExposedService>,
+    /// Kuryr's floating IPs that nothing else uses or requests, each named by its address.
+    pub floating_ips: Vec<Named>,
+    /// The ids of the rules that admit Kuryr's pods and load balancers, by the name of their security group.
+    pub rules: BTreeMap<String, Vec<String>>,
+}
+
+impl KuryrRemains {
+    pub(super) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The address that each service had under Kuryr.
+    pub fn addresses_before(&self) -> BTreeMap<String, String> {
+        self.exposed.iter().filter_map(|service| Some((service.name.clone(), service.before.clone()?))).collect()
+    }
+}
+
+/// Waits a limited time for services to get their addresses, and reports them with what the clean-up did not delete.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ReportRemains {
+    /// The cloud's name in `clouds.yaml`.
+    pub cloud: String,
+    /// The cluster's infrastructure name.
+    pub cluster: String,
+    /// The address that each service had under Kuryr.
+    pub addresses: BTreeMap<String, String>,
+    /// The ranges of Kuryr's pods; the cluster's present ones if none were recorded.
+    pub pod_ranges: Vec<String>,
+}
+
+impl Activity for ReportRemains {
+    const NAME: ActivityName = ActivityName::new("report-kuryr-remains");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = KuryrRemains;
+
+    fn summary(&self) -> String {
+        format!("wait up to {ADDRESS_MINUTES} minutes for load balancer addresses, and list what stays in cloud {}", self.cloud)
+    }
+
+    fn assumed(&self) -> Option<KuryrRemains> {
+        Some(KuryrRemains::default())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<KuryrRemains, ActivityError> {
+        let (cluster, tag) = (cx.world(), tag_of(&self.cluster));
+        let cloud = cluster.cloud(&self.cloud).await?;
+        let network: ClusterNetwork = cluster.must_get(None, "cluster").await?;
+        let groups: Vec<SecurityGroup> = cloud.list(&[("tags", &tag)]).await?;
+        let rules = node_rules(&self.cluster, groups.iter(), &self.pod_ranges, &network);
+        let deadline = cx.now().plus(Duration::from_secs(ADDRESS_MINUTES * 60));
+        // Kuryr's load balancers are gone by now.
+        let kuryr_ports = BTreeSet::new();
+        loop {
+            let services: Vec<Service> = cluster.list(&Query::default()).await?;
+            let ips: Vec<FloatingIp> = cloud.list(&[]).await?;
+            let exposed = exposed(&services, &self.addresses, &ips, &kuryr_ports);
+            let pending: Vec<&str> = exposed.iter().filter(|one| one.after.is_none()).map(|one| one.name.as_str()).collect();
+            if pending.is_empty() || cx.now() >= deadline {
+                return Ok(KuryrRemains { floating_ips: unused_ips(&ips, &tag, &exposed, &kuryr_ports), exposed, rules });
+            }
+            cx.progress(format!("services without a working external address: {}", pending.join(", ")));
+            cx.sleep(PAUSE).await;
+        }
+    }
+}
+
+/// The floating IPs of Kuryr that have no use once `kuryr_ports` are gone.
+pub(super) fn unused_ips(ips: &[FloatingIp], tag: &str, exposed: &[ExposedService], kuryr_ports: &BTreeSet<&str>) -> Vec<Named> {
+    let mut unused: Vec<Named> = ips
+        .iter()
+        .filter(|ip| carries(*ip, tag) && ip.description == ALLOCATED_BY_KURYR)
+        .filter(|ip| ip.port_id.is_empty() || kuryr_ports.contains(ip.port_id.as_str()))
+        .filter(|ip| !exposed.iter().any(|service| service.needs(&ip.floating_ip_address)))
+        .map(|ip| Named { id: ip.id.clone(), name: ip.floating_ip_address.clone() })
+        .collect();
+    unused.sort();
+    unused
+}
+
+/// The rules that the network operator added to the nodes' security groups for Kuryr's pods and load balancers.
+///
+/// It also added two for etcd from the nodes' own subnet. They replaced the installer's, so they must stay and are never listed.
+pub(super) fn node_rules<'a>(
+    cluster: &str,
+    groups: impl Iterator<Item = &'a SecurityGroup>,
+    pod_ranges: &[String],
+    network: &ClusterNetwork,
+) -> BTreeMap<String, Vec<String>> {
+    let present: Vec<String> = network.spec.cluster_network.iter().map(|range| range.cidr.clone()).collect();
+    let pods = if pod_ranges.is_empty() { &present } else { pod_ranges };
+    // In the cloud the services' range is twice as large, to have room for the load balancers' own ports.
+    let doubled = |range: &String| Some(range.parse::<IpNet>().ok()?.supernet()?.to_string());
+    let services: Vec<String> = network.spec.service_network.iter().filter_map(doubled).collect();
+    let is_kuryrs = |rule: &&GroupRule| admits(rule, pods, &FROM_PODS) || admits(rule, &services, &FROM_SERVICES);
+    let names = [format!("{cluster}-master"), format!("{cluster}-worker")];
+    let mut rules: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for group in groups.filter(|group| names.contains(&group.name)) {
+        for rule in group.rules.iter().filter(is_kuryrs) {
+            rules.entry(group.name.clone()).or_default().push(rule.id.clone());
+        }
+    }
+    rules
+}
+
+fn admits(rule: &GroupRule, sources: &[String], ports: &[(u16, u16)]) -> bool {
+    rule.direction == "ingress"
+        && rule.remote_ip_prefix.as_ref().is_some_and(|source| sources.contains(source))
+        && rule.port_range_min.zip(rule.port_range_max).is_some_and(|range| ports.contains(&range))
+}

@@ -171,8 +171,8 @@ pub fn stage_of(proof: &Proof) -> Stage {
 ///
 /// # Panics
 /// If the cluster refuses it.
-pub async fn patch_by_hand(stage: &Stage, path: &str, patch: Value) {
-    let request = http::Request::patch(path).header("content-type", "application/merge-patch+json");
+pub async fn patch_by_hand(stage: &Stage, url: &str, patch: Value) {
+    let request = http::Request::patch(url).header("content-type", "application/merge-patch+json");
     let request = request.body(patch.to_string().into_bytes()).expect("a request");
     kube::Client::new(stage.sim.service(), "default").request_text(request).await.expect("the patch is accepted");
 }

@@ -215,6 +215,7 @@ fn egress_ips_that_no_node_may_host_are_not_called_migrated() {
         let stage = migrate("ovn-to-sdn", shape.with_version("4.14.20"), json!({})).await;
         let warnings = report(&stage).warnings.join("\n");
         assert!(warnings.contains("egress IPs will not work after the switch: "), "{warnings}");
+        assert!(report(&stage).ways.unwrap().live.join("\n").contains("a live rollback can stall"));
         assert_eq!(stage.ending(), Ending::AtGates(vec!["egress-differs".to_owned()]), "{}", stage.last_failure());
         assert!(stage.question("egress-differs").contains("mail has the egress IP 10.0.200.3, but no node may host it"));
         let assign = |host: &mut Value| host["egressCIDRs"] = json!(["10.0.200.0/24"]);

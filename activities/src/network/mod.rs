@@ -2,11 +2,13 @@
 //! plugin switched, every node told to reboot once, and what is left over removed.
 //!
 //! In the order of a migration: [`check`], [`tunnels`], [`backup`], [`policies`], [`operator`], [`prepared`], [`switch`], [`reboot`], [`stranded`], [`egress`], [`remove`]. Of one that somebody else began: [`infer`].
+//! The migration that the network operator drives itself: [`live`].
 
 pub mod backup;
 pub mod check;
 pub mod egress;
 pub mod infer;
+pub mod live;
 mod machines;
 pub mod operator;
 mod permissions;
@@ -42,6 +44,10 @@ pub(crate) fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
         .activity::<tunnels::CheckTunnels>(cluster)
         .activity::<egress::AwaitEgress>(cluster)
         .activity::<infer::InferStep>(cluster)
+        .activity::<live::AwaitLivePhase>(cluster)
+        .activity::<live::EndLiveMigration>(cluster)
+        .activity::<live::StartLiveMigration>(cluster)
+        .activity::<operator::ConfigurePlugin>(cluster)
         .activity::<operator::AwaitNetworkOperator>(cluster)
         .activity::<operator::PrepareMigration>(cluster)
         .activity::<operator::EndMigration>(cluster)

@@ -55,7 +55,7 @@ pub(crate) struct ToOvnArgs {
     /// IPv4 addresses for the plugin's own use [default: 100.64.0.0/16]
     #[arg(long, value_name = "CIDR")]
     v4_internal_subnet: Option<String>,
-    /// IPv6 addresses for the plugin's own use [default: fd98::/48]
+    /// IPv6 addresses for the plugin's own use [default: fd98::/64]
     #[arg(long, value_name = "CIDR")]
     v6_internal_subnet: Option<String>,
     /// Settings not to carry over: egress-ip, egress-firewall, multicast

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::NetworkPlugin;
-use super::egress::{Egress, ranges_unknown};
+use super::egress::{Egress, ranges_unknown, stalls_live_rollback};
 use super::policies::{HostPolicy, in_the_way};
 use super::settings::{ClusterRange, Features, OvnSettings};
 use crate::cluster::Cluster;
@@ -151,8 +151,9 @@ impl CheckMigration {
         found.offline.warnings.extend(facts.egress.early_removal(features));
         found.both.warnings.extend(facts.egress.warnings(features));
         if self.to == NetworkPlugin::OpenShiftSdn && self.carried(facts).is_some_and(|egress| !egress.ips.is_empty()) {
-            found.both.warnings.extend(ranges_unknown(&facts.nodes, facts.is_at_least(16)));
+            found.offline.warnings.extend(ranges_unknown(&facts.nodes, facts.is_at_least(16)));
         }
+        found.live.blockers.extend(stalls_live_rollback(&facts.nodes).filter(|_| self.to == NetworkPlugin::OpenShiftSdn));
     }
 
     /// What the new plugin must have in the end.

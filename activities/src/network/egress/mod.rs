@@ -22,7 +22,7 @@ use crate::views::{EgressRule, EgressRules};
 use ovn::OvnEgress;
 use sdn::SdnEgress;
 
-pub(super) use ovn::ranges_unknown;
+pub(super) use ovn::{ranges_unknown, stalls_live_rollback};
 pub(super) use sdn::egress_routers;
 
 /// A firewall may have thousands of rules, and a record of the journal 4 MiB: so many are kept in words, the others as a digest.

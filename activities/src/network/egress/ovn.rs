@@ -24,9 +24,7 @@ const RANGES: [&str; 2] = ["networkoperator.openshift.io/sdn-to-ovn-migration", 
 
 /// On the way back the operator gives up at the first egress node without a known range. Late builds of 4.16 use the node's subnet.
 pub(in crate::network) fn ranges_unknown(nodes: &[Node], may_use_subnet: bool) -> Option<String> {
-    let unknown =
-        nodes.iter().filter(|node| node.has_label(ASSIGNABLE) && RANGES.iter().all(|key| node.annotation(key).is_none()));
-    let names: Vec<&str> = unknown.map(View::name).collect();
+    let names = without_range(nodes);
     let unless = if may_use_subnet { ", unless this 4.16 release is from April 2025 or later" } else { "" };
     (!names.is_empty()).then(|| {
         format!(
@@ -35,6 +33,23 @@ pub(in crate::network) fn ranges_unknown(nodes: &[Node], may_use_subnet: bool) -
             named(&names)
         )
     })
+}
+
+/// That error also keeps the operator from writing the network's status, by which a live migration advances.
+pub(in crate::network) fn stalls_live_rollback(nodes: &[Node]) -> Option<String> {
+    let names = without_range(nodes);
+    (!names.is_empty()).then(|| {
+        format!(
+            "a live rollback can stall, because the operator has no address range for the egress nodes {}; run `oc label node --all \
+             {ASSIGNABLE}-` and assign ranges afterwards, or roll back offline",
+            named(&names)
+        )
+    })
+}
+
+fn without_range(nodes: &[Node]) -> Vec<&str> {
+    let lacks_range = |node: &&Node| node.has_label(ASSIGNABLE) && RANGES.iter().all(|key| node.annotation(key).is_none());
+    nodes.iter().filter(lacks_range).map(View::name).collect()
 }
 
 /// OVN-Kubernetes' objects.

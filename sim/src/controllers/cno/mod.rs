@@ -203,7 +203,7 @@ fn convert_egress(cx: &Cx<'_>, previous: &Spec, spec: &Spec) -> Result<(), Strin
     let features = &spec.0["migration"]["features"];
     let conversion = Conversion { store: cx.store, features, minor, platform: cx.shared.shape.platform };
     let converted = match NetworkPlugin::named(spec.target()) {
-        Some(NetworkPlugin::Kuryr) | None => return Err(format!("{} is no target of a migration", spec.target())),
+        Some(NetworkPlugin::Kuryr) | None => return Err(format!("{} is not a target of a migration", spec.target())),
         Some(_) if minor >= CONVERTS_AFTER_SWITCH && spec.target() != spec.network_type() => Ok(()),
         Some(NetworkPlugin::Ovn) => conversion.forward(),
         Some(NetworkPlugin::Sdn) => conversion.back(previous.deploys(NetworkPlugin::Sdn)),

@@ -149,7 +149,7 @@ fn validate_legacy(spec: &Value, settings: &Value) -> Vec<String> {
         errors.extend(match range.parse() {
             Err(_) => Some(format!("{name} is invalid: invalid CIDR address: {range}")),
             // The operator's own spelling.
-            Ok(net) => (!fits_all_nodes(spec, net)).then(|| format!("{name} is no {TOO_SMALL}")),
+            Ok(net) => (!fits_all_nodes(spec, net)).then(|| format!("{name} is not {TOO_SMALL}")),
         });
         let used = pod_ranges(spec).map(|other| ("Cluster", other)).chain(service_ranges(spec).map(|other| ("Service", other)));
         let overlapping = used.filter(|(_, other)| overlap(range, other));

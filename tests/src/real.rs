@@ -2,6 +2,7 @@
 //! write, and what that left is judged.
 
 mod data;
+mod quorum;
 mod together;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +24,7 @@ use windlass_sim::store::resources::NODES;
 use crate::raft::{real_raft, until};
 use crate::stage::{Ending, Stage};
 use data::{rows, write};
+pub use quorum::watch_quorum;
 pub use together::{Case, try_all};
 
 /// Kubernetes may hurry; the databases take the time that they take.
@@ -95,9 +97,14 @@ impl Real {
     /// # Errors
     /// As there.
     pub async fn start_with(leaving: Leaving, restart_dead: Duration) -> Result<Option<Self>> {
+        Self::start_on(KubeOvnShape::default(), leaving, restart_dead).await
+    }
+
+    /// As [`Real::start_with`], with Kube-OVN installed this way.
+    pub async fn start_on(installed: KubeOvnShape, leaving: Leaving, restart_dead: Duration) -> Result<Option<Self>> {
         let settings = Settings { restart_unready: FOR_GOOD, command_limit: COMMAND_LIMIT, restart_dead, ..Settings::default() };
         let Some(raft) = real_raft(settings) else { return Ok(None) };
-        let kube_ovn = KubeOvnShape { address_base: raft.address(1), ..KubeOvnShape::default() };
+        let kube_ovn = KubeOvnShape { address_base: raft.address(1), ..installed };
         let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
         let shape = shape.with_nodes("3+2").map_err(anyhow::Error::msg)?;
         let stage = Stage::on_backend(REPLACE, shape, SPEED, raft.clone());
@@ -237,7 +244,7 @@ impl Real {
 
     /// The input of the run and the gates that are approved from the start.
     pub fn terms(&self) -> (Value, Vec<String>) {
-        (json!({"node": self.node, "with": JOINING}), vec![format!("kick-{}", self.node)])
+        (json!({"node": self.node, "with": JOINING}), vec![format!("kick-{}", self.node), "switch-node-label".to_owned()])
     }
 
     /// One worker: begins the run or goes on with it, as far as its journal and its hook let it. On a dead node a person gives up

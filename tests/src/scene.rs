@@ -8,8 +8,8 @@ use chrono::{TimeZone as _, Utc};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use windlass_activities::ovn::kick::KickServer;
-use windlass_activities::ovn::label::LabelNode;
-use windlass_activities::ovn::{Central, Database};
+use windlass_activities::ovn::label::{LabelNode, NodeLabel};
+use windlass_activities::ovn::{Central, Database, OvnNamespace, Placement};
 use windlass_activities::{Cluster, NodeName, Settings};
 use windlass_engine::{Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, RunId, Timestamp};
 use windlass_sim::kube_ovn::real::RealRaft;
@@ -117,11 +117,20 @@ impl Scene {
             let server = raft.at(found.address).context("a member")?;
             let voters = raft.voters().map(|server| server.address).collect();
             let (cluster, id, short) = (raft.cluster.context("a cluster")?, server.id, server.short.clone());
-            let kick = KickServer { database, cluster, address: found.address, id, short, voters };
+            let kick = KickServer {
+                database,
+                cluster,
+                address: found.address,
+                id,
+                short,
+                voters,
+                namespace: OvnNamespace::default(),
+                placement: Placement::default(),
+            };
             self.attempt(step, &kick).await?;
             tokio::time::sleep(Duration::from_secs(30)).await;
         }
-        self.attempt(103, &LabelNode { node: node.clone(), central: false }).await?;
+        self.attempt(103, &LabelNode { node: node.clone(), central: false, label: NodeLabel::default() }).await?;
         Ok(())
     }
 

@@ -13,7 +13,7 @@ use serde_json::json;
 use windlass_activities::ovn::check::{CentralReport, CheckCentral};
 use windlass_activities::ovn::kick::{KickServer, ServerKicked};
 use windlass_activities::ovn::members::AwaitMembers;
-use windlass_activities::ovn::{Central, Database, Raft, Server};
+use windlass_activities::ovn::{Central, Database, OvnNamespace, Placement, Raft, Server};
 use windlass_activities::{Cluster, Settings};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, Probe, RunId, Timestamp,
@@ -126,12 +126,16 @@ impl Scene {
             id: server.id,
             short: server.short.clone(),
             voters: report.central.node_ips,
+            namespace: OvnNamespace::default(),
+            placement: Placement::default(),
         })
     }
 
     async fn agree(&self, kick: &KickServer) -> Result<String> {
         let members = kick.voters.iter().copied().filter(|member| *member != kick.address).collect();
-        let agreed = self.run(AwaitMembers { database: kick.database, cluster: kick.cluster, members }).await?;
+        let agreed = self
+            .run(AwaitMembers { database: kick.database, cluster: kick.cluster, members, namespace: OvnNamespace::default() })
+            .await?;
         Ok(agreed.evidence)
     }
 
@@ -296,7 +300,8 @@ async fn one_that_founded_its_own_cluster_stops_the_wait(scene: &Scene) -> Resul
     for other in 1..3 {
         kube_ovn.cut(&node(other), false);
     }
-    let wait = AwaitMembers { database: Database::Northbound, cluster, members: before.node_ips };
+    let wait =
+        AwaitMembers { database: Database::Northbound, cluster, members: before.node_ips, namespace: OvnNamespace::default() };
     let error = scene.run(wait).await.err().context("they agree")?;
     ensure!((error.kind, error.code.as_str()) == (FailureKind::Permanent, "foreign-cluster"), "{error:?}");
     ensure!(error.message.contains("it created its own"), "{error}");

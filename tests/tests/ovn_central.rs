@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use windlass_sim::ClusterShape;
-use windlass_sim::kube_ovn::{Database, KubeOvnShape};
+use windlass_sim::kube_ovn::{Database, KubeOvnShape, Selection};
 use windlass_tests::{
     Around, Ending, Proof, Stage, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply,
     repeat_every_activity,
@@ -53,6 +53,16 @@ fn replace_leader_by_itself() -> Proof {
     proof("ovn-central-replace", json!({"node": "control-plane-0", "with": "control-plane-0"}))
 }
 
+/// The control plane's label selects the members, so the Deployment is switched to Kube-OVN's.
+fn replace_with_switch() -> Proof {
+    let mut proof = replace();
+    let label = "node-role.kubernetes.io/control-plane".to_owned();
+    proof.shape.kube_ovn =
+        Some(KubeOvnShape { label, selection: Some(Selection::Both), monitor_member: 2, ..KubeOvnShape::talos() });
+    proof.approvals.push("switch-node-label".to_owned());
+    proof
+}
+
 /// A look at a disk may be repeated, and a kick may go to any member's pod; pods have other names in each run.
 fn lasting(effect: &str) -> Option<String> {
     if let Some((_, command)) = effect.split_once("/exec?") {
@@ -63,7 +73,7 @@ fn lasting(effect: &str) -> Option<String> {
         return None;
     }
     let generated = |set: &str| effect.starts_with(&format!("delete /api/v1/namespaces/kube-system/pods/{set}-"));
-    let set = ["ovn-central", "ovs-ovn"].into_iter().find(|set| generated(set));
+    let set = ["ovn-central", "ovs-ovn", "kube-ovn-monitor"].into_iter().find(|set| generated(set));
     Some(set.map_or_else(|| effect.to_owned(), |set| format!("delete a pod of {set}")))
 }
 
@@ -140,6 +150,15 @@ fn a_leader_that_comes_back_empty_survives_a_crash_at_every_append() {
 #[test]
 fn pods_restarted_one_by_one_survive_a_crash_at_every_append() {
     crash_at_every_append(&replace_on_delete());
+}
+
+#[test]
+fn a_switch_of_the_selector_survives_crashes_repeats_failures_and_lost_replies() {
+    let proof = replace_with_switch();
+    crash_at_every_append(&proof);
+    repeat_every_activity(&proof);
+    fail_every_activity(&proof, owed_if_begun);
+    lose_every_reply(&proof);
 }
 
 /// From the first write to the last the change is on record as owed.

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 use windlass_activities::ovn::Database;
+use windlass_activities::ovn::OvnNamespace;
 use windlass_activities::ovn::backup::BackUpDatabase;
 use windlass_sim::kube_ovn::real::Settings;
 use windlass_tests::raft::real_raft;
@@ -37,7 +38,7 @@ async fn a_database_is_founded_anew_of_its_copy() -> Result<()> {
         ensure!(written.code == 0, "{}", String::from_utf8_lossy(&written.stderr));
     }
     for database in Database::BOTH {
-        let back_up = BackUpDatabase { database, folder: "run-1".to_owned() };
+        let back_up = BackUpDatabase { database, folder: "run-1".to_owned(), namespace: OvnNamespace::default() };
         let copy = scene.attempt(1, &back_up).await?;
         assert!(copy.evidence.contains(" (follower); "), "{}", copy.evidence);
         assert_eq!(tool(&["db-name", &copy.path])?, database.schema());

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 use windlass_activities::NodeName;
+use windlass_activities::ovn::OvnNamespace;
 use windlass_activities::ovn::central::RemoveCentralPod;
 use windlass_activities::ovn::directory::{HostAccess, LookAtDirectory, MoveDirectoryAside, SweepHostPods};
 use windlass_engine::FailureKind;
@@ -27,11 +28,24 @@ fn address(last: u8) -> IpAddr {
 }
 
 fn look(node: &str, last: u8) -> LookAtDirectory {
-    LookAtDirectory { node: node.into(), address: address(last), access: access() }
+    LookAtDirectory {
+        node: node.into(),
+        address: address(last),
+        access: access(),
+        namespace: OvnNamespace::default(),
+        directory: None,
+    }
 }
 
 fn aside(node: &str, last: u8) -> MoveDirectoryAside {
-    MoveDirectoryAside { node: node.into(), address: address(last), access: access(), marker: MARKER.to_owned() }
+    MoveDirectoryAside {
+        node: node.into(),
+        address: address(last),
+        access: access(),
+        marker: MARKER.to_owned(),
+        namespace: OvnNamespace::default(),
+        directory: None,
+    }
 }
 
 /// Our pods that are there, by name.
@@ -63,7 +77,7 @@ async fn after_a_removal() -> Result<Scene> {
     let scene = Scene::begin("1.13.2").await?;
     let node = NodeName::new("control-plane-2");
     scene.take_out(&node).await?;
-    scene.attempt(5, &RemoveCentralPod { node, address: address(5) }).await?;
+    scene.attempt(5, &RemoveCentralPod { node, address: address(5), namespace: OvnNamespace::default() }).await?;
     tokio::time::sleep(Duration::from_secs(120)).await;
     Ok(scene)
 }
@@ -212,10 +226,10 @@ async fn what_a_cancelled_step_left_is_swept() -> Result<()> {
         other["metadata"].as_object_mut().context("an object")?.remove(field);
     }
     scene.sim.store().create(&PODS, other)?;
-    let swept = scene.attempt(9, &SweepHostPods {}).await?;
+    let swept = scene.attempt(9, &SweepHostPods { namespace: OvnNamespace::default() }).await?;
     assert_eq!(swept.deleted, [left[0]["metadata"]["name"].as_str().context("a name")?]);
     let rest: Vec<Value> = host_pods(&scene).iter().map(|pod| pod["metadata"]["name"].clone()).collect();
     assert_eq!(rest, ["windlass-host-other"]);
-    assert_eq!(scene.attempt(9, &SweepHostPods {}).await?.deleted, Vec::<String>::new());
+    assert_eq!(scene.attempt(9, &SweepHostPods { namespace: OvnNamespace::default() }).await?.deleted, Vec::<String>::new());
     Ok(())
 }

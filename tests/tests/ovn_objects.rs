@@ -10,8 +10,8 @@ use windlass_activities::NodeName;
 use windlass_activities::ovn::backup::BackUpDatabase;
 use windlass_activities::ovn::central::{AwaitCentralRollout, RemoveCentralPod, SetCentralMembers};
 use windlass_activities::ovn::clients::{AwaitClient, Client, ListClients, ListStalePods, RestartOvsPod, SetDatabaseAddresses};
-use windlass_activities::ovn::label::LabelNode;
-use windlass_activities::ovn::{Database, Standing};
+use windlass_activities::ovn::label::{LabelNode, NodeLabel};
+use windlass_activities::ovn::{Database, OvnNamespace, Standing};
 use windlass_engine::FailureKind;
 use windlass_sim::store::resources::PODS;
 use windlass_tests::scene::Scene;
@@ -35,16 +35,21 @@ async fn members_are_set_once_whatever_reply_is_lost() -> Result<()> {
     let effects = [json!("reset_before"), json!("reset_after"), json!({"status": {"code": 504, "applied": true}})];
     for effect in effects {
         let scene = Scene::begin("1.13.2").await?;
-        let label = LabelNode { node: "worker-0".into(), central: true };
+        let label = LabelNode { node: "worker-0".into(), central: true, label: NodeLabel::default() };
         scene.attempt(1, &label).await?;
         scene.fault(1, &effect);
-        let set = SetCentralMembers { node_ips: ips(&[3, 4, 5, 6]), was: ips(&[3, 4, 5]) };
+        let set = SetCentralMembers {
+            node_ips: ips(&[3, 4, 5, 6]),
+            was: ips(&[3, 4, 5]),
+            namespace: OvnNamespace::default(),
+            switch_to: None,
+        };
         let lost = scene.attempt(2, &set).await.unwrap_err();
         assert_eq!(lost.kind, FailureKind::Unknown, "{lost}");
         let again = scene.attempt(2, &set).await?;
         assert_eq!(again.already, effect != json!("reset_before"));
         assert!(scene.attempt(2, &set).await?.already);
-        let wait = AwaitCentralRollout { node_ips: ips(&[3, 4, 5, 6]) };
+        let wait = AwaitCentralRollout { node_ips: ips(&[3, 4, 5, 6]), namespace: OvnNamespace::default() };
         let done = scene.attempt(3, &wait).await?;
         assert!(done.evidence.contains("on worker-0"), "{}", done.evidence);
         let patches: Vec<Value> =
@@ -61,18 +66,24 @@ async fn members_are_set_once_whatever_reply_is_lost() -> Result<()> {
 #[tokio::test(start_paused = true)]
 async fn nothing_is_done_to_members_that_are_needed() -> Result<()> {
     let scene = Scene::begin("1.13.2").await?;
-    let without = SetCentralMembers { node_ips: ips(&[3, 4]), was: ips(&[3, 4, 5]) };
+    let without =
+        SetCentralMembers { node_ips: ips(&[3, 4]), was: ips(&[3, 4, 5]), namespace: OvnNamespace::default(), switch_to: None };
     let refused = scene.attempt(1, &without).await.unwrap_err();
     assert_eq!((refused.kind, refused.code.as_str()), (FailureKind::Permanent, "members-refused"));
     assert!(refused.message.contains("172.18.0.5 is a member of the northbound database"), "{refused}");
-    let pod = RemoveCentralPod { node: "control-plane-2".into(), address: ips(&[5])[0] };
+    let pod = RemoveCentralPod { node: "control-plane-2".into(), address: ips(&[5])[0], namespace: OvnNamespace::default() };
     let refused = scene.attempt(2, &pod).await.unwrap_err();
     assert_eq!((refused.kind, refused.code.as_str()), (FailureKind::Transient, "quorum-guard"));
     assert!(refused.message.contains("is a member: it must be removed first"), "{refused}");
 
     scene.kube_ovn().suspend("control-plane-1", true);
     tokio::time::sleep(Duration::from_secs(30)).await;
-    let more = SetCentralMembers { node_ips: ips(&[3, 4, 5, 6]), was: ips(&[3, 4, 5]) };
+    let more = SetCentralMembers {
+        node_ips: ips(&[3, 4, 5, 6]),
+        was: ips(&[3, 4, 5]),
+        namespace: OvnNamespace::default(),
+        switch_to: None,
+    };
     let refused = scene.attempt(3, &more).await.unwrap_err();
     assert_eq!(refused.code, "quorum-guard", "{refused}");
     assert!(refused.message.contains("restart the members one after the other"), "{refused}");
@@ -82,7 +93,8 @@ async fn nothing_is_done_to_members_that_are_needed() -> Result<()> {
     // Somebody else's change is none of ours to overwrite, and is found before the guard is asked.
     scene.kube_ovn().suspend("control-plane-1", false);
     tokio::time::sleep(Duration::from_secs(30)).await;
-    let other = SetCentralMembers { node_ips: ips(&[3, 4]), was: ips(&[3, 4]) };
+    let other =
+        SetCentralMembers { node_ips: ips(&[3, 4]), was: ips(&[3, 4]), namespace: OvnNamespace::default(), switch_to: None };
     let refused = scene.attempt(4, &other).await.unwrap_err();
     assert!(refused.message.contains("someone else changed it"), "{refused}");
     Ok(())
@@ -99,7 +111,7 @@ async fn databases_are_copied_from_a_follower_and_found_again() -> Result<()> {
     }
     assert!(written);
     for database in Database::BOTH {
-        let back_up = BackUpDatabase { database, folder: "run-1".to_owned() };
+        let back_up = BackUpDatabase { database, folder: "run-1".to_owned(), namespace: OvnNamespace::default() };
         let copy = scene.attempt(1, &back_up).await?;
         let central = scene.look().await?;
         let raft = central.raft(database).context("a raft")?;
@@ -119,7 +131,8 @@ async fn databases_are_copied_from_a_follower_and_found_again() -> Result<()> {
     for node in MEMBERS {
         scene.kube_ovn().suspend(node, true);
     }
-    let back_up = BackUpDatabase { database: Database::Northbound, folder: "run-1".to_owned() };
+    let back_up =
+        BackUpDatabase { database: Database::Northbound, folder: "run-1".to_owned(), namespace: OvnNamespace::default() };
     let failed = scene.attempt(1, &back_up).await.unwrap_err();
     assert_eq!((failed.kind, failed.code.as_str()), (FailureKind::Transient, "not-backed-up"));
     Ok(())
@@ -145,9 +158,9 @@ fn started_with(scene: &Scene) -> BTreeSet<String> {
 async fn clients_learn_the_addresses_whoever_restarts_their_pods() -> Result<()> {
     for (version, on_delete) in [("1.13.2", false), ("1.11.0", true)] {
         let scene = Scene::begin(version).await?;
-        let clients = scene.attempt(0, &ListClients {}).await?;
+        let clients = scene.attempt(0, &ListClients { namespace: OvnNamespace::default() }).await?;
         let names: Vec<&str> = clients.iter().map(|client| client.name.as_str()).collect();
-        assert_eq!(names, ["ovs-ovn", "kube-ovn-controller", "kube-ovn-monitor"]);
+        assert_eq!(names, ["ovs-ovn", "kube-ovn-controller"]);
         let wished = ips(&[3, 4]);
         for client in &clients {
             assert_eq!(client.on_delete, on_delete && client.name == "ovs-ovn");
@@ -174,7 +187,7 @@ async fn a_pod_of_a_former_member_is_deleted_once() -> Result<()> {
     let scene = Scene::begin("1.13.2").await?;
     let node = NodeName::new("control-plane-2");
     scene.take_out(&node).await?;
-    let remove = RemoveCentralPod { node, address: ips(&[5])[0] };
+    let remove = RemoveCentralPod { node, address: ips(&[5])[0], namespace: OvnNamespace::default() };
     let before = paths(&scene).len();
     scene.fault(1, &json!("reset_after"));
     let lost = scene.attempt(5, &remove).await.unwrap_err();

@@ -3,22 +3,50 @@
 //!
 //! Seen to fail with a rollout of ovs-ovn that waits for ever where a dead node holds it up.
 
-use anyhow::{Context as _, Result};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
-use windlass_tests::real::{Case, Leaving, Real, try_all};
+use windlass_sim::kube_ovn::real::Settings;
+use windlass_sim::kube_ovn::{KubeOvnShape, Selection};
+use windlass_tests::real::{Case, Leaving, Real, try_all, watch_quorum};
 
 async fn exchange(leaving: Leaving) -> Result<()> {
-    let Some(real) = Real::start(leaving).await.context("the cluster")? else { return Ok(()) };
+    exchange_on("kube-ovn/role=master", leaving).await
+}
+
+async fn exchange_on(label: &str, leaving: Leaving) -> Result<()> {
+    let shape = KubeOvnShape { label: label.to_owned(), ..KubeOvnShape::default() };
+    let Some(real) = Real::start_on(shape, leaving, Settings::default().restart_dead).await.context("the cluster")? else {
+        return Ok(());
+    };
     real.exchanged().await?;
     real.judge().await
 }
 
-const CASES: [Case; 6] = [
-    ("a follower", || exchange(Leaving::Follower).boxed_local()),
+/// The new member joins first: in the vendor's order a raft of two restarts, which is below quorum by design.
+async fn exchange_in_quorum(label: &str, selection: Selection) -> Result<()> {
+    let shape = KubeOvnShape { label: label.to_owned(), selection: Some(selection), ..KubeOvnShape::talos() };
+    let Some(real) = Real::start_on(shape, Leaving::Follower, Settings::default().restart_dead).await? else { return Ok(()) };
+    let (mut input, gates) = real.terms();
+    input["add_first"] = true.into();
+    let run = Box::pin(real.writing(real.stage.start(&input, &gates, None, None)));
+    let ((driven, written), lapses) = watch_quorum(real.kube_ovn(), Duration::from_millis(100), run).await;
+    driven?;
+    ensure!(lapses.is_empty() && written > 4, "{written} writes, {lapses:?}");
+    real.judge().await
+}
+
+const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
+
+const CASES: [Case; 8] = [
+    ("selected by the default label", || exchange_in_quorum("kube-ovn/role=master", Selection::Selector).boxed_local()),
+    ("selected by the control plane's label", || exchange_in_quorum(CONTROL_PLANE, Selection::Selector).boxed_local()),
+    ("selected by an affinity", || exchange_in_quorum("example.com/ovn=db", Selection::Affinity).boxed_local()),
     ("the leader of one database", || exchange(Leaving::NorthboundLeader).boxed_local()),
-    ("the leader of both databases", || exchange(Leaving::LeaderOfBoth).boxed_local()),
+    ("the leader of both databases", || exchange_on(CONTROL_PLANE, Leaving::LeaderOfBoth).boxed_local()),
     ("a member that hangs", || exchange(Leaving::Hanging).boxed_local()),
-    ("a dead follower", || exchange(Leaving::DeadFollower).boxed_local()),
+    ("a dead follower", || exchange_on(CONTROL_PLANE, Leaving::DeadFollower).boxed_local()),
     ("a dead leader", || exchange(Leaving::DeadLeader).boxed_local()),
 ];
 

@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use tokio::fs;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::{Central, Database, NAMESPACE, Raft, Server, Standing};
+use super::look::look;
+use super::{Database, OvnNamespace, Raft, Server, Standing};
 use crate::cluster::Cluster;
 use crate::exec::{Exec, Purpose};
 use crate::ovn::central::CONTAINER;
@@ -29,6 +30,9 @@ pub struct BackUpDatabase {
     pub database: Database,
     /// The run's own folder under [`Cluster::files`] of the machine that makes the copy; made if it is not there, 0700.
     pub folder: String,
+    /// The namespace of Kube-OVN.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub namespace: OvnNamespace,
 }
 
 /// A copy of a database.
@@ -65,7 +69,7 @@ impl Activity for BackUpDatabase {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<DatabaseCopy, ActivityError> {
         let folder = cx.world().make_folder(&self.folder).await?;
-        let central = Central::look(cx.world()).await?;
+        let central = look(cx.world(), &self.namespace).await?.central;
         let sources = central.raft(self.database).map(sources).unwrap_or_default();
         let mut failures = Vec::new();
         for source in sources {
@@ -115,7 +119,7 @@ impl BackUpDatabase {
         // A client may pass over a follower otherwise, by its own documentation; this one has everything.
         let words = ["ovsdb-client", "--no-leader-only", COMMAND_LIMIT, "backup", socket.as_str(), schema];
         let exec = Exec {
-            namespace: NAMESPACE,
+            namespace: self.namespace.as_str(),
             pod: &source.pod,
             container: CONTAINER,
             words: &words,
@@ -149,10 +153,11 @@ impl BackUpDatabase {
     }
 
     fn evidence(&self, path: &Path, source: &Source) -> String {
+        let namespace = &self.namespace;
         let (schema, socket, port, path) =
             (self.database.schema(), self.database.socket(), self.database.raft_port(), path.display());
         format!(
-            "copied from pod {} ({}); to restore it into the running database: kubectl exec -i -n {NAMESPACE} POD-OF-THE-LEADER \
+            "copied from pod {} ({}); to restore it into the running database: kubectl exec -i -n {namespace} POD-OF-THE-LEADER \
              -c {CONTAINER} -- ovsdb-client restore unix:{socket} {schema} < {path}; to create a new database from it: \
              ovsdb-tool create-cluster NEW-FILE {path} tcp:[ADDRESS]:{port}",
             source.pod, source.role

@@ -13,8 +13,9 @@ use std::time::Duration;
 
 use windlass_engine::{ActivityContext, ActivityError};
 
+use super::look::{Look, look};
 use super::template::Told;
-use super::{Act, Central, Database, allow};
+use super::{Act, Central, Database, OvnNamespace, allow};
 use crate::cluster::Cluster;
 use crate::views::Deployment;
 
@@ -30,12 +31,12 @@ const LOOKS: u32 = 5;
 const BETWEEN_LOOKS: Duration = Duration::from_secs(2);
 
 /// Looks at both databases, and lets an act pass only if one look shows that both let it.
-pub(super) async fn permitted(cx: &ActivityContext<Cluster>, act: Act) -> Result<Central, ActivityError> {
+pub(super) async fn permitted(cx: &ActivityContext<Cluster>, namespace: &OvnNamespace, act: Act) -> Result<Look, ActivityError> {
     let mut looks = 1;
     loop {
-        let central = Central::look(cx.world()).await?;
-        match Database::BOTH.into_iter().try_for_each(|database| allowed(&central, database, act)) {
-            Ok(()) => return Ok(central),
+        let look = look(cx.world(), namespace).await?;
+        match Database::BOTH.into_iter().try_for_each(|database| allowed(&look.central, database, act)) {
+            Ok(()) => return Ok(look),
             Err(refusal) if looks == LOOKS => return Err(refusal),
             Err(refusal) => cx.progress(refusal.to_string()),
         }

@@ -6,8 +6,9 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use super::directory::DatabaseDirectory;
 use super::look::{LOOKS, PAUSE, look};
-use super::{Central, Database};
+use super::{Central, Database, Installation, OvnNamespace};
 use crate::cluster::Cluster;
 use crate::ids::NodeName;
 
@@ -42,6 +43,23 @@ pub struct CentralReport {
     pub blockers: Vec<String>,
     /// What a person should know; it stops nothing.
     pub warnings: Vec<String>,
+    /// How Kube-OVN is installed; none in runs that were recorded before it was read.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub installation: Option<Installation>,
+}
+
+impl CentralReport {
+    /// The namespace of Kube-OVN.
+    pub fn namespace(&self) -> OvnNamespace {
+        self.installation.as_ref().map(|found| found.namespace.clone()).unwrap_or_default()
+    }
+
+    /// What keeps the next upgrade of Kube-OVN from undoing the change.
+    pub fn upgrade_advice(&self) -> Option<String> {
+        let stays = |member: &IpAddr| self.leaving.as_ref().is_none_or(|leaving| leaving.address != *member);
+        let members: Vec<IpAddr> = self.central.node_ips.iter().copied().filter(stays).chain(self.joining).collect();
+        Some(self.installation.as_ref()?.upgrade_advice(&members, self.central.version.as_ref()))
+    }
 }
 
 /// The member that shall leave, in both databases.
@@ -98,7 +116,10 @@ impl Activity for CheckCentral {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<CentralReport, ActivityError> {
-        let mut report = judge::judge(&self, &look(cx.world()).await?);
+        let namespace = OvnNamespace::find(cx.world()).await?;
+        let first = look(cx.world(), &namespace).await?;
+        let directory = DatabaseDirectory::read(cx.world(), &namespace, None).await?;
+        let mut report = judge::judge(&self, &first, &directory);
         for _ in 1..LOOKS {
             if report.blockers.is_empty() {
                 break;
@@ -106,7 +127,7 @@ impl Activity for CheckCentral {
             // A leader is busy for moments, and an election is over in seconds: what forbids it is believed if it stays.
             cx.progress(report.blockers.join("; "));
             cx.sleep(PAUSE).await;
-            report = judge::judge(&self, &look(cx.world()).await?);
+            report = judge::judge(&self, &look(cx.world(), &namespace).await?, &directory);
         }
         Ok(report)
     }

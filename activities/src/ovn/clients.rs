@@ -7,10 +7,11 @@ mod workload;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::NAMESPACE;
+use super::OvnNamespace;
+use super::placement::required_label;
 use super::template::{Told, change_in_words};
 use crate::cluster::{Cluster, Patch, Query};
 use crate::machine_health::changed_meanwhile;
@@ -24,14 +25,15 @@ use workload::Found;
 const OVN_DB_IPS: &str = "OVN_DB_IPS";
 
 /// Who is told first: without it a node's datapath is not programmed; the controller is next, all others can wait.
-const FIRST: [&str; 2] = ["ovs-ovn", "kube-ovn-controller"];
+const FIRST: [&str; 2] = ["ovs-ovn", CONTROLLER];
+const CONTROLLER: &str = "kube-ovn-controller";
 
 /// A workload that is told where the databases are.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Client {
     /// Which sort of workload.
     pub kind: Workload,
-    /// Its name: `ovs-ovn`, `kube-ovn-controller`, `kube-ovn-monitor`, `kube-ovn-cni`.
+    /// Its name: `ovs-ovn`, `kube-ovn-controller`, `ovs-ovn-dpdk`, `ovn-ic-controller`.
     pub name: String,
     /// The container whose environment has it.
     pub container: String,
@@ -39,6 +41,12 @@ pub struct Client {
     pub addresses: Vec<IpAddr>,
     /// Whether its pods must be deleted to take up a change: the strategy `OnDelete`.
     pub on_delete: bool,
+    /// The namespace of Kube-OVN.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub namespace: OvnNamespace,
+    /// Whether it runs one replica on each member's node, as the install script's controller does; its replicas then follow the members.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub per_member: bool,
 }
 
 /// A sort of workload.
@@ -52,7 +60,11 @@ pub enum Workload {
 
 /// Lists the workloads that carry `OVN_DB_IPS`: ovs-ovn first, then the controller, then whatever else does.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct ListClients {}
+pub struct ListClients {
+    /// The namespace of Kube-OVN.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub namespace: OvnNamespace,
+}
 
 impl Activity for ListClients {
     const NAME: ActivityName = ActivityName::new("list-database-clients");
@@ -69,14 +81,17 @@ impl Activity for ListClients {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<Client>, ActivityError> {
-        let query = Query { namespace: Some(NAMESPACE.to_owned()), ..Query::default() };
+        let query = Query { namespace: Some(self.namespace.to_string()), ..Query::default() };
         let sets: Vec<DaemonSet> = cx.world().list(&query).await?;
         let deployments: Vec<Deployment> = cx.world().list(&query).await?;
         let sets = sets.iter().map(|set| {
             let on_delete = set.spec.update_strategy.kind == "OnDelete";
-            clients(Workload::DaemonSet, set.name(), &set.spec.template, on_delete)
+            clients(&self.namespace, Workload::DaemonSet, set.name(), &set.spec.template, on_delete)
         });
-        let deployments = deployments.iter().map(|one| clients(Workload::Deployment, one.name(), &one.spec.template, false));
+        let deployments = deployments.iter().map(|one| {
+            let found = clients(&self.namespace, Workload::Deployment, one.name(), &one.spec.template, false)?;
+            Ok(found.into_iter().map(|client| Client { per_member: runs_per_member(one, &client), ..client }).collect())
+        });
         let mut found = sets.chain(deployments).collect::<Result<Vec<_>, _>>()?.concat();
         let place = |name: &str| FIRST.iter().position(|first| *first == name).unwrap_or(FIRST.len());
         found.sort_by(|a, b| (place(&a.name), &a.name, a.kind).cmp(&(place(&b.name), &b.name, b.kind)));
@@ -85,15 +100,37 @@ impl Activity for ListClients {
 }
 
 /// The containers of a workload that are told. An empty list means that they find the databases by their Services.
-fn clients(kind: Workload, name: &str, template: &PodTemplate, on_delete: bool) -> Result<Vec<Client>, ActivityError> {
+fn clients(
+    namespace: &OvnNamespace,
+    kind: Workload,
+    name: &str,
+    template: &PodTemplate,
+    on_delete: bool,
+) -> Result<Vec<Client>, ActivityError> {
     let mut told = Vec::new();
     for container in template.spec.containers.iter().filter(|one| one.env.iter().any(|variable| variable.name == OVN_DB_IPS)) {
         let read = Told::read(&template.spec, &container.name, OVN_DB_IPS).map_err(|why| unreadable(name, &why))?;
         let (name, container) = (name.to_owned(), container.name.clone());
-        told.push(Client { kind, name, container, addresses: read.addresses, on_delete });
+        told.push(Client {
+            kind,
+            name,
+            container,
+            addresses: read.addresses,
+            on_delete,
+            namespace: namespace.clone(),
+            per_member: false,
+        });
     }
     told.retain(|client| !client.addresses.is_empty());
     Ok(told)
+}
+
+/// With more replicas than labelled nodes, such a controller's rollout never completes.
+fn runs_per_member(deployment: &Deployment, client: &Client) -> bool {
+    let replicas = deployment.spec.replicas.and_then(|replicas| usize::try_from(replicas).ok());
+    client.name == CONTROLLER
+        && replicas == Some(client.addresses.len())
+        && required_label(&deployment.spec.template.spec).is_some()
 }
 
 fn unreadable(name: &str, why: &str) -> ActivityError {
@@ -117,6 +154,15 @@ pub struct AddressesSet {
     pub already: bool,
 }
 
+impl SetDatabaseAddresses {
+    fn patch(&self, mut operations: Vec<Value>) -> Patch {
+        if self.client.per_member {
+            operations.push(json!({"op": "replace", "path": "/spec/replicas", "value": self.addresses.len()}));
+        }
+        Patch::Json(Value::Array(operations))
+    }
+}
+
 impl Activity for SetDatabaseAddresses {
     const NAME: ActivityName = ActivityName::new("set-database-addresses");
     const EFFECT: Effect = Effect::Guarded;
@@ -124,13 +170,14 @@ impl Activity for SetDatabaseAddresses {
     type Output = AddressesSet;
 
     fn summary(&self) -> String {
-        format!("set the database addresses of {} to {}", self.client.name, super::list(&self.addresses))
+        let scale = if self.client.per_member { format!(", with {} replicas", self.addresses.len()) } else { String::new() };
+        format!("set the database addresses of {} to {}{scale}", self.client.name, super::list(&self.addresses))
     }
 
     fn requests(&self) -> Vec<String> {
         let change = change_in_words(&self.client.container, OVN_DB_IPS, &self.addresses);
-        let patch = Patch::Json(Value::Array(vec![change]));
-        vec![Found::patch_line(self.client.kind, &self.client.name, &patch)]
+        let patch = self.patch(vec![change]);
+        vec![Found::patch_line(&self.client, &patch)]
     }
 
     fn assumed(&self) -> Option<AddressesSet> {
@@ -139,7 +186,7 @@ impl Activity for SetDatabaseAddresses {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<AddressesSet, ActivityError> {
         let client = &self.client;
-        let found = Found::read(cx.world(), client.kind, &client.name).await?;
+        let found = Found::read(cx.world(), client).await?;
         let told =
             Told::read(&found.template().spec, &client.container, OVN_DB_IPS).map_err(|why| unreadable(&client.name, &why))?;
         if told.addresses == self.addresses {
@@ -148,7 +195,7 @@ impl Activity for SetDatabaseAddresses {
         if told.addresses != client.addresses {
             return Err(changed(client, &told.addresses, &self.addresses));
         }
-        let patch = Patch::Json(Value::Array(told.change(&self.addresses)));
+        let patch = self.patch(told.change(&self.addresses));
         found.patch(cx.world(), &patch).await.map_err(changed_meanwhile)?;
         Ok(AddressesSet { already: false })
     }

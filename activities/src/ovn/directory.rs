@@ -3,30 +3,21 @@
 mod aside;
 mod host;
 mod look;
+mod path;
 mod pod;
 mod ssh;
 mod sweep;
 
 pub use aside::{DirectoryMoved, MoveDirectoryAside};
 pub use look::{DirectoryFound, LookAtDirectory};
+pub use path::DatabaseDirectory;
 pub use sweep::{HostPodsSwept, SweepHostPods};
-
-use std::net::IpAddr;
 
 use kube::Resource as _;
 use serde::{Deserialize, Serialize};
 
-use super::NAMESPACE;
-use crate::ids::NodeName;
+use self::host::Place;
 use crate::views::Pod;
-
-/// Where Kube-OVN keeps its databases on a node.
-pub const DIRECTORY: &str = "/etc/origin/ovn";
-
-/// The directory in which it lies, and in which it is moved: a new name there is one step of the file system.
-const PARENT: &str = "/etc/origin";
-/// Its name there.
-const NAME: &str = "ovn";
 
 /// How a node's disk is reached.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -46,12 +37,14 @@ pub enum HostAccess {
 
 impl HostAccess {
     /// The requests of a plan, with the command that changes something, if there is one.
-    fn requests(&self, node: &NodeName, address: IpAddr, act: &[&str]) -> Vec<String> {
+    fn requests(&self, place: Place<'_>, act: &[&str]) -> Vec<String> {
+        let Place { node, address, namespace, directory } = place;
         let act = (!act.is_empty()).then(|| act.join(" "));
         match self {
             Self::Pod { image } => {
-                let pods = Pod::url_path(&(), Some(NAMESPACE));
-                let made = format!("POST {pods} a pod of {image} on {node} that mounts {PARENT} and lives for minutes");
+                let pods = Pod::url_path(&(), Some(namespace.as_str()));
+                let made =
+                    format!("POST {pods} a pod of {image} on {node} that mounts {} and lives for minutes", directory.parent());
                 let act = act.map(|act| format!("POST {pods}/…/exec on {node}, in words of the host: {act}"));
                 [Some(made), act, Some(format!("DELETE {pods}/… with its uid"))].into_iter().flatten().collect()
             }

@@ -20,7 +20,7 @@ pub struct Central {
     pub replicas: u32,
     /// `NODE_IPS` of the Deployment's template, in order.
     pub node_ips: Vec<IpAddr>,
-    /// The nodes with the label `kube-ovn/role=master`, and those on which a pod of ovn-central is.
+    /// The nodes that the Deployment selects, and those on which a pod of ovn-central is.
     pub nodes: Vec<CentralNode>,
     /// The pods of ovn-central, whatever state they are in.
     pub pods: Vec<CentralPod>,
@@ -35,7 +35,7 @@ pub struct CentralNode {
     pub name: NodeName,
     /// Its internal address.
     pub address: IpAddr,
-    /// Whether it has the label `kube-ovn/role=master`.
+    /// Whether the Deployment's node selector and affinity select it.
     pub labelled: bool,
     /// Whether its kubelet says that it is ready.
     pub ready: bool,

@@ -11,11 +11,13 @@ use uuid::Uuid;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind, Probe};
 
 use super::guard::{self, Act, counts};
-use super::look::{LOOKS, PAUSE, exec, look_at};
-use super::{Database, NAMESPACE, Raft, Server, TroubleKind};
-use crate::cluster::Cluster;
+use super::look::{LOOKS, PAUSE, deployment, exec, look_at};
+use super::placement::{self, Placement};
+use super::{Database, OvnNamespace, Raft, Server, TroubleKind};
+use crate::cluster::{Cluster, Query};
 use crate::exec::Purpose;
 use crate::requests::ASSUMED;
+use crate::views::Node;
 
 mod judge;
 mod reply;
@@ -38,6 +40,12 @@ pub struct KickServer {
     pub short: String,
     /// The addresses of all voters before, itself among them.
     pub voters: Vec<IpAddr>,
+    /// The namespace of Kube-OVN.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub namespace: OvnNamespace,
+    /// How the pods will be kept off its node afterwards.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub placement: Placement,
 }
 
 /// That a server was told to go.
@@ -58,9 +66,10 @@ impl Activity for KickServer {
     }
 
     fn requests(&self) -> Vec<String> {
+        let namespace = &self.namespace;
         let id = self.id.map_or_else(|| format!("{} at {}", self.short, self.address), |id| id.to_string());
         let words = self.words(&id).join(" ");
-        vec![format!("POST /api/v1/namespaces/{NAMESPACE}/pods/(one that is not at {})/exec {words}", self.address)]
+        vec![format!("POST /api/v1/namespaces/{namespace}/pods/(one that is not at {})/exec {words}", self.address)]
     }
 
     fn assumed(&self) -> Option<ServerKicked> {
@@ -68,12 +77,16 @@ impl Activity for KickServer {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ServerKicked, ActivityError> {
+        // The first kick is the point of no return. Refusing the second would only leave the databases with different members.
+        if self.database == Database::Northbound {
+            self.check_placement(cx.world()).await?;
+        }
         let order = match self.next(&cx).await? {
             Next::Gone(evidence) => return Ok(ServerKicked { evidence }),
             Next::Kick(order) => order,
         };
         let words = self.words(&order.server);
-        let ended = cx.world().exec(&exec(&order.pod, &words, Purpose::Act)).await;
+        let ended = cx.world().exec(&exec(&self.namespace, &order.pod, &words, Purpose::Act)).await;
         let said = match ended {
             // The pod was replaced since the look: nothing was sent.
             Err(error) if error.is_not_found() => return Err(ActivityError::transient("pod-gone", error.to_string())),
@@ -136,16 +149,25 @@ impl KickServer {
         ["ovn-appctl", "-t", self.database.control(), "cluster/kick", self.database.schema(), server]
     }
 
+    /// Refuses if the steps after the kick could not keep the pods on the remaining members.
+    async fn check_placement(&self, cluster: &Cluster) -> Result<(), ActivityError> {
+        let template = deployment(cluster, &self.namespace).await?.spec.template.spec;
+        let rest: Vec<IpAddr> = self.voters.iter().copied().filter(|voter| *voter != self.address).collect();
+        let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
+        let nodes = self.placement.relabelled(&nodes, &[self.address], &rest);
+        placement::guard(&template, self.placement.switch_to(), &nodes, &rest)
+    }
+
     /// Looks until the guard agrees, or its no has stayed.
     async fn next(&self, cx: &ActivityContext<Cluster>) -> Result<Next, ActivityError> {
         for _ in 1..LOOKS {
-            match self.decide(&look_at(cx.world(), self.database, Some(self.cluster)).await?) {
+            match self.decide(&look_at(cx.world(), &self.namespace, self.database, Some(self.cluster)).await?) {
                 Err(error) if error.kind == FailureKind::Transient => cx.progress(error.message),
                 decided => return decided,
             }
             cx.sleep(PAUSE).await;
         }
-        self.decide(&look_at(cx.world(), self.database, Some(self.cluster)).await?)
+        self.decide(&look_at(cx.world(), &self.namespace, self.database, Some(self.cluster)).await?)
     }
 
     /// What to do by what a look shows: nothing, an order, or an error that says what does not fit.
@@ -207,7 +229,7 @@ impl KickServer {
     async fn settle(&self, cx: &ActivityContext<Cluster>) -> Result<Settled, ActivityError> {
         let mut settling = Settling::begun(cx.now());
         loop {
-            let looked = look_at(cx.world(), self.database, Some(self.cluster)).await;
+            let looked = look_at(cx.world(), &self.namespace, self.database, Some(self.cluster)).await;
             let settled = match looked {
                 Ok(raft) => settling.take(self, &raft, cx.now()),
                 Err(error) if error.kind == FailureKind::Transient => settling.miss(error.message, cx.now()),

@@ -1,5 +1,7 @@
 //! The label that makes a node one of ovn-central's.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
@@ -7,18 +9,65 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use crate::cluster::{Cluster, Patch};
 use crate::ids::NodeName;
 use crate::requests::patch_line;
-use crate::views::Node;
+use crate::views::{Node, View as _};
 
-/// What ovn-central asks of its nodes, and the value that it asks for.
+/// A label of Kube-OVN's by which ovn-central selects its nodes.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct NodeLabel {
+    /// Its key, under `kube-ovn/`.
+    pub key: String,
+    /// None if any value will do.
+    pub value: Option<String>,
+}
+
 const ROLE: (&str, &str) = ("kube-ovn/role", "master");
 
-/// Gives a node the label `kube-ovn/role=master`, or takes it away.
+impl Default for NodeLabel {
+    fn default() -> Self {
+        Self { key: ROLE.0.to_owned(), value: Some(ROLE.1.to_owned()) }
+    }
+}
+
+impl fmt::Display for NodeLabel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.key)?;
+        self.value.iter().try_for_each(|value| write!(f, "={value}"))
+    }
+}
+
+impl NodeLabel {
+    /// The value that a node is given.
+    pub(super) fn value(&self) -> &str {
+        self.value.as_deref().unwrap_or(ROLE.1)
+    }
+
+    pub(super) fn is_on(&self, node: &Node) -> bool {
+        node.label(&self.key).is_some_and(|found| self.value.as_ref().is_none_or(|value| value == found))
+    }
+
+    /// The node as [`LabelNode`] would leave it.
+    pub(super) fn applied(&self, node: &Node, present: bool) -> Node {
+        let mut changed = node.clone();
+        let labels = changed.metadata.labels.get_or_insert_default();
+        match (self.is_on(node), present) {
+            (false, true) => _ = labels.insert(self.key.clone(), self.value().to_owned()),
+            (true, false) => _ = labels.remove(&self.key),
+            _ => {}
+        }
+        changed
+    }
+}
+
+/// Adds ovn-central's label to a node, or removes it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LabelNode {
     /// The node.
     pub node: NodeName,
     /// Whether it has the label afterwards.
     pub central: bool,
+    /// The label that the Deployment selects by.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub label: NodeLabel,
 }
 
 /// That a node is labelled as asked.
@@ -30,13 +79,8 @@ pub struct NodeLabelled {
 
 impl LabelNode {
     fn patch(&self) -> Patch {
-        let value = if self.central { json!(ROLE.1) } else { Value::Null };
-        Patch::Merge(json!({"metadata": {"labels": {ROLE.0: value}}}))
-    }
-
-    fn is_done(&self, node: &Node) -> bool {
-        let label = node.metadata.labels.as_ref().and_then(|labels| labels.get(ROLE.0));
-        (label.map(String::as_str) == Some(ROLE.1)) == self.central
+        let value = if self.central { json!(self.label.value()) } else { Value::Null };
+        Patch::Merge(json!({"metadata": {"labels": {&self.label.key: value}}}))
     }
 }
 
@@ -47,11 +91,11 @@ impl Activity for LabelNode {
     type Output = NodeLabelled;
 
     fn summary(&self) -> String {
-        let Self { node, central } = self;
+        let Self { node, central, label } = self;
         if *central {
-            format!("label node {node} {}={}", ROLE.0, ROLE.1)
+            format!("label node {node} {}={}", label.key, label.value())
         } else {
-            format!("remove the label {} from node {node}", ROLE.0)
+            format!("remove the label {} from node {node}", label.key)
         }
     }
 
@@ -66,7 +110,7 @@ impl Activity for LabelNode {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NodeLabelled, ActivityError> {
         let node: Option<Node> = cx.world().get(None, self.node.as_str()).await?;
         let Some(node) = node else { return self.without_node() };
-        if self.is_done(&node) {
+        if self.label.is_on(&node) == self.central {
             return Ok(NodeLabelled { already: true });
         }
         cx.world().patch::<Node>(None, self.node.as_str(), &self.patch()).await?;
@@ -99,7 +143,7 @@ mod tests {
         for fault in [Fault::ResetBefore, Fault::ResetAfter, Fault::Code(504)] {
             let server = Server::healthy();
             let cluster = server.cluster().await;
-            let label = |central| LabelNode { node: "worker-0".into(), central };
+            let label = |central| LabelNode { node: "worker-0".into(), central, label: NodeLabel::default() };
             for (central, expect) in [(true, json!("master")), (false, Value::Null)] {
                 let before = server.writes().len();
                 server.fail_next(&Method::PATCH, fault);
@@ -120,7 +164,9 @@ mod tests {
         let server = Server::healthy();
         server.edit(NODES, "worker-0", |node| node["metadata"]["labels"][ROLE.0] = json!("edge"));
         let cluster = server.cluster().await;
-        let label = async |node: &str, central| LabelNode { node: node.into(), central }.run(attempt(&cluster).0).await;
+        let label = async |node: &str, central| {
+            LabelNode { node: node.into(), central, label: NodeLabel::default() }.run(attempt(&cluster).0).await
+        };
         assert!(label("worker-9", false).await.unwrap().already);
         assert_eq!(label("worker-9", true).await.unwrap_err().code, "not-found");
         assert!(label("worker-0", false).await.unwrap().already);
@@ -129,7 +175,7 @@ mod tests {
 
     #[test]
     fn a_plan_shows_the_request() {
-        let label = |central| LabelNode { node: "a".into(), central }.requests().remove(0);
+        let label = |central| LabelNode { node: "a".into(), central, label: NodeLabel::default() }.requests().remove(0);
         assert_eq!(label(true), r#"PATCH /api/v1/nodes/a merge {"metadata":{"labels":{"kube-ovn/role":"master"}}}"#);
         assert_eq!(label(false), r#"PATCH /api/v1/nodes/a merge {"metadata":{"labels":{"kube-ovn/role":null}}}"#);
     }

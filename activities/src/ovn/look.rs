@@ -9,20 +9,18 @@ use futures::future::join_all;
 use uuid::Uuid;
 use windlass_engine::ActivityError;
 
+use super::placement::{check_readable, selects};
 use super::raft::{Answer, Said};
 use super::status::RaftStatus;
-use super::{Central, CentralNode, CentralPod, Database, NAMESPACE, Raft};
+use super::{Central, CentralNode, CentralPod, Database, OvnNamespace, Raft};
 use crate::cluster::{Cluster, Query};
 use crate::error::CallError;
 use crate::exec::{Ended, Exec, Purpose};
 use crate::ids::NodeName;
-use crate::views::{Conditions as _, Deployment, Node, NodeSelectorTerm, Pod, PodSpec, Status, View as _};
+use crate::views::{Conditions as _, Deployment, Node, Pod, PodSpec, Status, View as _};
 
 /// The Deployment, its container, and the label of its pods.
 pub(super) const CENTRAL: &str = "ovn-central";
-
-/// The label of nodes that ovn-central runs on, with its value.
-const ROLE: (&str, &str) = ("kube-ovn/role", "master");
 
 /// A server that is stopped in its tracks never answers; one that works answers within a second.
 const LIMIT: Duration = Duration::from_secs(10);
@@ -41,6 +39,14 @@ pub(super) struct Look {
     pub(super) central: Central,
     /// Every node of the cluster.
     pub(super) nodes: Vec<Node>,
+    pub(super) namespace: OvnNamespace,
+    pub(super) deployment: Deployment,
+}
+
+impl Look {
+    pub(super) fn template(&self) -> &PodSpec {
+        &self.deployment.spec.template.spec
+    }
 }
 
 impl Central {
@@ -50,15 +56,16 @@ impl Central {
     /// If the API server does not answer, if a permission is missing, or if ovn-central is not a Deployment whose pods are told their
     /// addresses by `NODE_IPS`. A pod that does not answer is no error but a trouble of its raft.
     pub async fn look(cluster: &Cluster) -> Result<Self, ActivityError> {
-        Ok(look(cluster).await?.central)
+        Ok(look(cluster, &OvnNamespace::find(cluster).await?).await?.central)
     }
 }
 
-pub(super) async fn look(cluster: &Cluster) -> Result<Look, ActivityError> {
-    let settings = CentralSettings::read(cluster).await?;
+pub(super) async fn look(cluster: &Cluster, namespace: &OvnNamespace) -> Result<Look, ActivityError> {
+    let deployment = deployment(cluster, namespace).await?;
+    let settings = CentralSettings::of(&deployment)?;
     let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
-    let pods = pods(cluster, &nodes, &settings.node_ips).await?;
-    let answers = join_all(Database::BOTH.map(|database| ask(cluster, database, &pods))).await;
+    let pods = pods(cluster, namespace, &nodes, &settings.node_ips).await?;
+    let answers = join_all(Database::BOTH.map(|database| ask(cluster, namespace, database, &pods))).await;
     let raft = |(database, answers): (Database, Result<Vec<Answer>, CallError>)| {
         Ok::<_, CallError>(Raft::of_cluster(database, None, &answers?))
     };
@@ -67,20 +74,30 @@ pub(super) async fn look(cluster: &Cluster) -> Result<Look, ActivityError> {
         version: version_of(&settings.image),
         image: settings.image,
         replicas: settings.replicas,
-        nodes: central_nodes(&nodes, &pods, &settings.node_ips),
+        nodes: central_nodes(&deployment.spec.template.spec, &nodes, &pods, &settings.node_ips),
         node_ips: settings.node_ips,
         pods,
         databases,
     };
-    Ok(Look { central, nodes })
+    Ok(Look { central, nodes, namespace: namespace.clone(), deployment })
 }
 
 /// One database as it is now; `known` is the cluster that it must be, if that is settled.
-pub(super) async fn look_at(cluster: &Cluster, database: Database, known: Option<Uuid>) -> Result<Raft, ActivityError> {
-    let settings = CentralSettings::read(cluster).await?;
+pub(super) async fn look_at(
+    cluster: &Cluster,
+    namespace: &OvnNamespace,
+    database: Database,
+    known: Option<Uuid>,
+) -> Result<Raft, ActivityError> {
+    let settings = CentralSettings::of(&deployment(cluster, namespace).await?)?;
     let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
-    let pods = pods(cluster, &nodes, &settings.node_ips).await?;
-    Ok(Raft::of_cluster(database, known, &ask(cluster, database, &pods).await?))
+    let pods = pods(cluster, namespace, &nodes, &settings.node_ips).await?;
+    Ok(Raft::of_cluster(database, known, &ask(cluster, namespace, database, &pods).await?))
+}
+
+pub(super) async fn deployment(cluster: &Cluster, namespace: &OvnNamespace) -> Result<Deployment, ActivityError> {
+    let found = cluster.get(Some(namespace.as_str()), CENTRAL).await?;
+    found.ok_or_else(|| other_mode("there is none (a hosted control plane has a StatefulSet)"))
 }
 
 /// What the Deployment says.
@@ -91,12 +108,6 @@ struct CentralSettings {
 }
 
 impl CentralSettings {
-    async fn read(cluster: &Cluster) -> Result<Self, ActivityError> {
-        let found: Option<Deployment> = cluster.get(Some(NAMESPACE), CENTRAL).await?;
-        found
-            .map_or_else(|| Err(other_mode("there is none (a hosted control plane has a StatefulSet)")), |found| Self::of(&found))
-    }
-
     fn of(deployment: &Deployment) -> Result<Self, ActivityError> {
         let container = deployment.spec.template.spec.containers.iter().find(|container| container.name == CENTRAL);
         let container = container.ok_or_else(|| other_mode("it has no container of that name"))?;
@@ -108,49 +119,24 @@ impl CentralSettings {
         if node_ips.is_empty() {
             return Err(other_mode("it has no NODE_IPS: a single replica with its own volume is not a raft cluster"));
         }
-        if !selects_by_role(&deployment.spec.template.spec) {
-            return Err(other_label(&deployment.spec.template.spec));
-        }
+        check_readable(&deployment.spec.template.spec)?;
         let replicas = deployment.spec.replicas.unwrap_or(1);
         Ok(Self { image: container.image.clone(), replicas: u32::try_from(replicas).unwrap_or_default(), node_ips })
     }
 }
 
-/// Whether the pods go where the label is that is given and taken here. Taking another one away moves no pod, and both databases lose their
-/// quorum: the chart's `MASTER_NODES_LABEL` chooses the label, as a node selector or as a required affinity.
-fn selects_by_role(pod: &PodSpec) -> bool {
-    let by_selector = pod.node_selector.get(ROLE.0).is_some_and(|value| value == ROLE.1);
-    let terms = &pod.affinity.node_affinity.required.node_selector_terms;
-    let asks = |term: &NodeSelectorTerm| {
-        term.match_expressions.iter().any(|on| on.key == ROLE.0 && on.allows(Some(&ROLE.1.to_owned())) && !on.allows(None))
-    };
-    by_selector || (!terms.is_empty() && terms.iter().all(asks))
-}
-
-fn other_label(pod: &PodSpec) -> ActivityError {
-    let labels = pod.node_selector.iter().filter(|(key, _)| !key.starts_with("kubernetes.io/"));
-    let terms = pod.affinity.node_affinity.required.node_selector_terms.iter();
-    let affinity = terms.flat_map(|term| term.match_expressions.iter().map(|on| on.key.clone()));
-    let labels: Vec<String> = labels.map(|(key, value)| format!("{key}={value}")).chain(affinity).collect();
-    let by = if labels.is_empty() { "no label".to_owned() } else { labels.join(", ") };
-    let message = format!(
-        "the Deployment ovn-central selects its nodes by {by}, not by {}={}: members can't be changed here yet, because its pods \
-         would stay where they are and both databases lose their quorum; change the members by hand",
-        ROLE.0, ROLE.1
-    );
-    ActivityError::permanent("other-node-label", message)
-}
-
 fn other_mode(why: &str) -> ActivityError {
-    let rule = "members can only be changed where the Deployment ovn-central in kube-system has their addresses in NODE_IPS";
-    ActivityError::permanent(
-        "not-node-ips",
-        format!("{rule}, but {why}; see `kubectl get deployment,statefulset -n kube-system`"),
-    )
+    let rule = "members can only be changed where the Deployment ovn-central has their addresses in NODE_IPS";
+    ActivityError::permanent("not-node-ips", format!("{rule}, but {why}; see `kubectl get deployment,statefulset -A`"))
 }
 
-async fn pods(cluster: &Cluster, nodes: &[Node], node_ips: &[IpAddr]) -> Result<Vec<CentralPod>, CallError> {
-    let query = Query { namespace: Some(NAMESPACE.to_owned()), labels: Some(format!("app={CENTRAL}")), ..Query::default() };
+async fn pods(
+    cluster: &Cluster,
+    namespace: &OvnNamespace,
+    nodes: &[Node],
+    node_ips: &[IpAddr],
+) -> Result<Vec<CentralPod>, CallError> {
+    let query = Query { namespace: Some(namespace.to_string()), labels: Some(format!("app={CENTRAL}")), ..Query::default() };
     let mut pods: Vec<Pod> = cluster.list(&query).await?;
     pods.sort_by(|a, b| a.name().cmp(b.name()));
     let address = |pod: &Pod| {
@@ -175,22 +161,18 @@ pub(super) fn address_of(node: &Node, node_ips: &[IpAddr]) -> Option<IpAddr> {
     known.or_else(|| node.internal_addresses().find(family)).or_else(|| node.internal_addresses().next())
 }
 
-/// Whether a node has the label that ovn-central's pods go by.
-pub(super) fn is_labelled(node: &Node) -> bool {
-    node.metadata.labels.as_ref().and_then(|labels| labels.get(ROLE.0)).is_some_and(|role| role == ROLE.1)
-}
-
-fn central_nodes(nodes: &[Node], pods: &[CentralPod], node_ips: &[IpAddr]) -> Vec<CentralNode> {
+fn central_nodes(template: &PodSpec, nodes: &[Node], pods: &[CentralPod], node_ips: &[IpAddr]) -> Vec<CentralNode> {
     let carries = |node: &Node| pods.iter().any(|pod| pod.node.as_ref().is_some_and(|name| name.as_str() == node.name()));
     let of = |node: &Node| {
         Some(CentralNode {
             name: NodeName::from(node.name()),
             address: address_of(node, node_ips)?,
-            labelled: is_labelled(node),
+            labelled: selects(template, node),
             ready: node.says("Ready") == Status::True,
         })
     };
-    let mut found: Vec<CentralNode> = nodes.iter().filter(|node| is_labelled(node) || carries(node)).filter_map(of).collect();
+    let mut found: Vec<CentralNode> =
+        nodes.iter().filter(|node| selects(template, node) || carries(node)).filter_map(of).collect();
     found.sort_by(|a, b| a.name.cmp(&b.name));
     found
 }
@@ -203,17 +185,25 @@ pub(super) fn version_of(image: &str) -> Option<semver::Version> {
 }
 
 /// Asks every pod about one database, all at once. Only what the API server itself refuses is an error.
-async fn ask(cluster: &Cluster, database: Database, pods: &[CentralPod]) -> Result<Vec<Answer>, CallError> {
+async fn ask(
+    cluster: &Cluster,
+    namespace: &OvnNamespace,
+    database: Database,
+    pods: &[CentralPod],
+) -> Result<Vec<Answer>, CallError> {
     let each = pods.iter().map(|pod| async move {
-        let said =
-            if pod.runs { said(cluster, database, &pod.name).await? } else { Said::Nothing("the pod is not running".to_owned()) };
+        let said = if pod.runs {
+            said(cluster, namespace, database, &pod.name).await?
+        } else {
+            Said::Nothing("the pod is not running".to_owned())
+        };
         Ok(Answer { pod: pod.name.clone(), address: pod.address, runs: pod.runs, said })
     });
     join_all(each).await.into_iter().collect()
 }
 
-async fn said(cluster: &Cluster, database: Database, pod: &str) -> Result<Said, CallError> {
-    let status = match told(cluster, database, pod, "cluster/status").await? {
+async fn said(cluster: &Cluster, namespace: &OvnNamespace, database: Database, pod: &str) -> Result<Said, CallError> {
+    let status = match told(cluster, namespace, database, pod, "cluster/status").await? {
         Ok(text) => text,
         Err(why) if why.lines().next() == Some(UNKNOWN_CLUSTER) => return Ok(Said::NotServed),
         Err(why) => return Ok(Said::Nothing(why)),
@@ -222,7 +212,7 @@ async fn said(cluster: &Cluster, database: Database, pod: &str) -> Result<Said, 
         Ok(status) => status,
         Err(error) => return Ok(Said::Nothing(error.to_string())),
     };
-    let storage = told(cluster, database, pod, "ovsdb-server/get-db-storage-status").await?;
+    let storage = told(cluster, namespace, database, pod, "ovsdb-server/get-db-storage-status").await?;
     Ok(storage.map_or_else(Said::Nothing, |storage| Said::Status(Box::new(status), storage)))
 }
 
@@ -230,9 +220,15 @@ async fn said(cluster: &Cluster, database: Database, pod: &str) -> Result<Said, 
 pub(super) const UNKNOWN_CLUSTER: &str = "unknown cluster";
 
 /// What a command told, or why it told nothing. Warnings beside an answer make it no answer: nobody knows what they mean for it.
-async fn told(cluster: &Cluster, database: Database, pod: &str, command: &str) -> Result<Result<String, String>, CallError> {
+async fn told(
+    cluster: &Cluster,
+    namespace: &OvnNamespace,
+    database: Database,
+    pod: &str,
+    command: &str,
+) -> Result<Result<String, String>, CallError> {
     let words = ["ovn-appctl", "-t", database.control(), command, database.schema()];
-    match cluster.exec(&exec(pod, &words, Purpose::Look)).await {
+    match cluster.exec(&exec(namespace, pod, &words, Purpose::Look)).await {
         Err(error) if error.is_forbidden() || error.is_unauthorized() => Err(error),
         Err(error) => Ok(Err(error.to_string())),
         Ok(Ended { code: 0, stdout, stderr }) if stderr.is_empty() => {
@@ -243,8 +239,8 @@ async fn told(cluster: &Cluster, database: Database, pod: &str, command: &str) -
 }
 
 /// A command in the container of ovn-central's pod.
-pub(super) fn exec<'a>(pod: &'a str, words: &'a [&'a str], purpose: Purpose) -> Exec<'a> {
-    Exec { namespace: NAMESPACE, pod, container: CENTRAL, words, purpose, limit: LIMIT, most_bytes: MOST_BYTES }
+pub(super) fn exec<'a>(namespace: &'a OvnNamespace, pod: &'a str, words: &'a [&'a str], purpose: Purpose) -> Exec<'a> {
+    Exec { namespace: namespace.as_str(), pod, container: CENTRAL, words, purpose, limit: LIMIT, most_bytes: MOST_BYTES }
 }
 
 #[cfg(test)]
@@ -288,28 +284,5 @@ mod tests {
         check(central("172.18.0.3,node-b"), Err("NODE_IPS has \"node-b\""));
         check(json!([{"name": "ovn-central"}]), Err("no NODE_IPS"));
         check(json!([{"name": "other"}]), Err("no container of that name"));
-    }
-    /// Catches: members are changed by a label that holds no pod.
-    #[test]
-    fn a_deployment_that_goes_by_another_label_is_refused() {
-        let check = |placed: serde_json::Value, refused: Option<&str>| {
-            let mut pod = json!({"containers": [{"name": "ovn-central", "env": [{"name": "NODE_IPS", "value": "172.18.0.3"}]}]});
-            pod.as_object_mut().unwrap().extend(placed.as_object().unwrap().clone());
-            let deployment = json!({"metadata": {}, "spec": {"replicas": 1, "template": {"spec": pod}}});
-            let found = CentralSettings::of(&serde_json::from_value(deployment).unwrap());
-            let said = found.err().map(|error| error.message).unwrap_or_default();
-            assert_eq!(said.contains("members can't be changed here"), refused.is_some(), "{placed}");
-            assert!(said.contains(refused.unwrap_or_default()), "{said}");
-        };
-        let affinity = |key: &str| {
-            let terms = json!([{"matchExpressions": [{"key": key, "operator": "In", "values": ["master"]}]}]);
-            json!({"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}}})
-        };
-        check(json!({"nodeSelector": {"kubernetes.io/os": "linux", "kube-ovn/role": "master"}}), None);
-        check(affinity("kube-ovn/role"), None);
-        let other = json!({"nodeSelector": {"kubernetes.io/os": "linux", "node-role.kubernetes.io/control-plane": ""}});
-        check(other, Some("by node-role.kubernetes.io/control-plane=, not"));
-        check(affinity("site/ovn"), Some("by site/ovn, not"));
-        check(json!({}), Some("by no label, not"));
     }
 }

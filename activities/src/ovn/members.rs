@@ -10,7 +10,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::guard::counts;
 use super::look::{PAUSE, look_at};
-use super::{Database, NAMESPACE, Raft, Trouble, TroubleKind};
+use super::{Database, OvnNamespace, Raft, Trouble, TroubleKind};
 use crate::cluster::Cluster;
 
 /// A server that is taken in is sent the whole database first, and the election after a change takes seconds.
@@ -31,6 +31,9 @@ pub struct AwaitMembers {
     pub cluster: Uuid,
     /// Their addresses.
     pub members: Vec<IpAddr>,
+    /// The namespace of Kube-OVN.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub namespace: OvnNamespace,
 }
 
 /// That the members agree.
@@ -61,7 +64,7 @@ impl Activity for AwaitMembers {
         let begun = cx.now();
         let mut watch = Watch::default();
         loop {
-            let looked = look_at(cx.world(), self.database, Some(self.cluster)).await;
+            let looked = look_at(cx.world(), &self.namespace, self.database, Some(self.cluster)).await;
             let not_yet = match looked {
                 Ok(raft) => match watch.take(&self, &raft, cx.now()) {
                     Verdict::Met(evidence) => return Ok(MembersAgree { evidence }),
@@ -165,9 +168,10 @@ fn judge(wait: &AwaitMembers, raft: &Raft) -> Verdict {
 
 impl AwaitMembers {
     fn foreign(&self, trouble: &Trouble) -> ActivityError {
+        let namespace = &self.namespace;
         let text = format!(
             "{trouble}, and the {} database is cluster {}. Clients that reach it see an empty network: remove its address from \
-             NODE_IPS of deployment/ovn-central (`kubectl set env -n {NAMESPACE} deployment/ovn-central NODE_IPS=…`), move its \
+             NODE_IPS of deployment/ovn-central (`kubectl set env -n {namespace} deployment/ovn-central NODE_IPS=…`), move its \
              databases aside on its node, then retry",
             self.database, self.cluster
         );
@@ -175,8 +179,9 @@ impl AwaitMembers {
     }
 
     fn too_late(&self, not_yet: &str) -> ActivityError {
+        let namespace = &self.namespace;
         let text = format!(
-            "waited {} minutes for the members of the {} database to be {}: {not_yet}; see `kubectl logs -n {NAMESPACE} -l \
+            "waited {} minutes for the members of the {} database to be {}: {not_yet}; see `kubectl logs -n {namespace} -l \
              app=ovn-central`, fix the cause, then retry",
             LIMIT.as_secs() / 60,
             self.database,

@@ -1,6 +1,6 @@
 //! ovn-central, where Kube-OVN runs OVN's two databases, each a raft of its own: read from every member, judged by one guard, changed
 //! one step at a time. The order of an exchange of a member: [`check`], [`directory`], [`backup`], [`kick`], [`members`], [`label`],
-//! [`central`], [`clients`].
+//! [`central`], [`monitor`], [`clients`].
 
 pub mod backup;
 pub mod central;
@@ -12,11 +12,14 @@ mod facts;
 #[cfg(test)]
 pub(crate) mod fixtures;
 mod guard;
+mod installation;
 pub mod kick;
 pub mod label;
 mod look;
 pub mod members;
+pub mod monitor;
 mod permissions;
+mod placement;
 mod raft;
 mod rollout;
 pub mod status;
@@ -30,14 +33,22 @@ use windlass_engine::Registry;
 pub use database::Database;
 pub use facts::{Central, CentralNode, CentralPod, Raft, Server, Standing, Trouble, TroubleKind};
 pub use guard::{Act, Evidence, Refusal, allow};
+pub use installation::{Installation, Installer, OvnNamespace};
+pub use permissions::in_namespace;
+pub use placement::Placement;
 pub use status::{Change, Connection, Election, Membership, Phase, RaftStatus, Role, StatusError, Who};
 
 pub(crate) use permissions::needed_by;
 
 use crate::cluster::Cluster;
 
-/// Where Kube-OVN lives.
+/// The default namespace of Kube-OVN.
 pub const NAMESPACE: &str = "kube-system";
+
+/// Defaults are left out of inputs, so that runs recorded before a field existed replay.
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
 
 /// A hash in hexadecimal digits.
 pub(crate) fn hex(digest: &ring::digest::Digest) -> String {
@@ -63,6 +74,7 @@ pub(crate) fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
         .activity::<kick::KickServer>(cluster)
         .activity::<label::LabelNode>(cluster)
         .activity::<members::AwaitMembers>(cluster)
+        .activity::<monitor::MoveMonitor>(cluster)
 }
 
 /// Addresses as `NODE_IPS` has them: `172.18.0.3,172.18.0.4`.

@@ -3,6 +3,7 @@
 use clap::ValueEnum;
 use serde_json::{Value, json};
 use windlass_activities::lease;
+use windlass_activities::ovn::OvnNamespace;
 use windlass_activities::rbac::{Grantee, bindings, roles_granting};
 use windlass_workflows::EUS_UPDATE;
 
@@ -25,6 +26,9 @@ pub(crate) struct Args {
     /// Add what `--mirror cluster` and `adopt --from cluster` need; other mirrors need no permissions
     #[arg(long, value_name = "cluster", value_parser = [CLUSTER], hide_possible_values = true)]
     mirror: Option<String>,
+    /// Where Kube-OVN is installed, for the ovn-central workflows
+    #[arg(long, value_name = "NAMESPACE", default_value_t)]
+    kube_ovn_namespace: OvnNamespace,
     /// Also bind the roles to this user, as shown by `oc whoami`
     #[arg(long, value_name = "USER")]
     to_user: Vec<String>,
@@ -50,6 +54,8 @@ enum With {
     Ssh,
     /// Hosts are rebooted by OpenStack: no role for that
     Openstack,
+    /// --live, which reaches no host: no role for that
+    Live,
 }
 
 impl With {
@@ -59,7 +65,7 @@ impl With {
             Self::Disconnected => Purpose::Disconnected,
             Self::AdoptProcedure => Purpose::AdoptProcedure,
             Self::Secrets => Purpose::Secrets,
-            Self::Ssh | Self::Openstack => Purpose::Hosts,
+            Self::Ssh | Self::Openstack | Self::Live => Purpose::Hosts,
         }
     }
 }
@@ -96,7 +102,7 @@ const DESCRIPTION: &str = "kubernetes.io/description";
 
 pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     let workflow = &args.workflow;
-    let roles = roles::of(workflow).ok_or_else(|| {
+    let roles = roles::of(workflow, &args.kube_ovn_namespace).ok_or_else(|| {
         let known = windlass_workflows::CATALOGUE.iter().map(|(name, _, _)| *name).collect::<Vec<_>>();
         let message = format!("there is no workflow {workflow}; choose one of {}, {SNAPSHOT}", known.join(", "));
         Failure::usage(message, format!("windlass rbac {}", known.first().unwrap_or(&EUS_UPDATE)))

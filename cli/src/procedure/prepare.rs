@@ -142,7 +142,8 @@ async fn plan_for(
     };
     let mut plan = plan(&found);
     if let Some(role) = asked.extra_role() {
-        match roles::missing(cluster, workflow, role).await {
+        let kube_ovn = draft.central.as_ref().map(CentralReport::namespace).unwrap_or_default();
+        match roles::missing(cluster, workflow, role, &kube_ovn).await {
             Ok(blocker) => plan.blockers.extend(blocker),
             Err(error) => plan.warnings.push(format!("permissions: not checked: {error}")),
         }

@@ -173,7 +173,7 @@ fn in_the_middle() -> Vec<Case> {
             54,
             Replace,
             Right("set-central-members", 1, cut(MEMBERS, Some(4))),
-            Waits(&["ovn-central: 1 of 2 pods are updated", "disconnected from the cluster (election timeout)"]),
+            Waits(&["ovn-central: 1 of 2 pods are updated", "CrashLoopBackOff"]),
         ),
         case(
             55,

@@ -2,6 +2,7 @@
 //! is changed, stopped by a guard, or waited out in words; and whatever comes, no harm is done by our hand.
 
 mod cases;
+mod installations;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

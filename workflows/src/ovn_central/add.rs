@@ -5,8 +5,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use windlass_activities::NodeName;
 use windlass_activities::ovn::check::{CentralReport, CheckCentral};
-use windlass_activities::ovn::directory::{DIRECTORY, LookAtDirectory};
-use windlass_activities::ovn::label::LabelNode;
+use windlass_activities::ovn::directory::LookAtDirectory;
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
 use super::{CentralChanged, CentralTerms, DISK_LIMIT, Exchange, look};
@@ -56,7 +55,13 @@ impl Exchange<'_> {
     pub(super) async fn clear(&mut self, node: &NodeName, address: IpAddr) -> WorkflowResult<bool> {
         self.ctx.status(format!("checking the disk of {node} for old databases"));
         self.reach_disks()?;
-        let look = LookAtDirectory { node: node.clone(), address, access: self.access.clone() };
+        let look = LookAtDirectory {
+            node: node.clone(),
+            address,
+            access: self.access.clone(),
+            namespace: self.namespace(),
+            directory: self.directory(),
+        };
         let found = retry_or_ask(self.ctx, &format!("look-{node}"), |_| self.ctx.run(look.clone()).timeout(DISK_LIMIT)).await?;
         if found.stale.is_empty() {
             return Ok(false);
@@ -67,9 +72,10 @@ impl Exchange<'_> {
             }
             return self.put_aside(node, address).await.map(|()| false);
         }
+        let directory = self.directory().unwrap_or_default();
         let owner = if found.belongs_to.is_empty() { String::new() } else { format!(" (of {})", found.belongs_to.join(", ")) };
         Err(WorkflowError::Failed(format!(
-            "{node} has databases of an earlier membership in {DIRECTORY}: {}{owner}. A member that starts with them can't join. \
+            "{node} has databases of an earlier membership in {directory}: {}{owner}. A member that starts with them can't join. \
              Plan again with --move-stale to have them moved aside, or move them by hand. Nothing was changed",
             found.stale.join(", "),
         )))
@@ -84,8 +90,8 @@ impl Exchange<'_> {
     pub(super) async fn take_in(&mut self, node: &NodeName, address: IpAddr) -> WorkflowResult<()> {
         self.ctx.status(format!("adding {node} to ovn-central"));
         let before = self.node_ips.clone();
-        let label = LabelNode { node: node.clone(), central: true };
-        retry_or_ask(self.ctx, &format!("label-{node}"), |_| self.ctx.run(label.clone())).await?;
+        self.prepare_switch(&before).await?;
+        self.label(node, true).await?;
         // The new address comes last: a pod whose address is first and that finds no leader founds a cluster of its own.
         let members = before.iter().copied().chain([address]).collect();
         self.set_members(&format!("with-{node}"), members).await?;

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use windlass_activities::ovn::clients::{AwaitClient, Client, ListClients, ListStalePods, RestartOvsPod, SetDatabaseAddresses};
-use windlass_activities::ovn::list;
+use windlass_activities::ovn::{OvnNamespace, list};
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
 use super::Exchange;
@@ -54,9 +54,9 @@ impl Exchange<'_> {
 }
 
 /// Lists the workloads that are told where the databases are; all of them must be told the same as ovn-central is.
-pub(super) async fn listed(ctx: &WorkflowContext, node_ips: &[IpAddr]) -> WorkflowResult<Vec<Client>> {
+pub(super) async fn listed(ctx: &WorkflowContext, namespace: OvnNamespace, node_ips: &[IpAddr]) -> WorkflowResult<Vec<Client>> {
     let sorted = |addresses: &[IpAddr]| addresses.iter().copied().collect::<BTreeSet<_>>();
-    let clients = ctx.run(ListClients {}).await?;
+    let clients = ctx.run(ListClients { namespace }).await?;
     let other = clients.iter().filter(|client| sorted(&client.addresses) != sorted(node_ips));
     let other: Vec<String> = other.map(|client| format!("{} {}", client.name, list(&client.addresses))).collect();
     if other.is_empty() {

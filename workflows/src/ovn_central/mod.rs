@@ -3,6 +3,7 @@
 
 mod add;
 mod clients;
+mod placement;
 mod remove;
 mod replace;
 mod terms;
@@ -13,13 +14,14 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use windlass_activities::NodeName;
-use windlass_activities::ovn::Database;
 use windlass_activities::ovn::backup::BackUpDatabase;
 use windlass_activities::ovn::central::{AwaitCentralRollout, SetCentralMembers};
 use windlass_activities::ovn::check::{CentralReport, CheckCentral, Leaving};
 use windlass_activities::ovn::clients::Client;
-use windlass_activities::ovn::directory::{HostAccess, SweepHostPods};
+use windlass_activities::ovn::directory::{DatabaseDirectory, HostAccess, SweepHostPods};
 use windlass_activities::ovn::members::AwaitMembers;
+use windlass_activities::ovn::{Database, OvnNamespace, Placement};
+use windlass_activities::shell::quote;
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
 pub use add::{OvnCentralAdd, ovn_central_add};
@@ -64,12 +66,17 @@ pub struct CentralChanged {
     pub to: Vec<IpAddr>,
     /// What the last look showed, and where the copies of the databases are, one line each.
     pub evidence: Vec<String>,
+    /// What is left for the user to do.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub follow_up: Vec<String>,
 }
 
 /// A change that is under way: what was found before it, and the members as they are by now.
 struct Exchange<'a> {
     ctx: &'a WorkflowContext,
     terms: &'a CentralTerms,
+    report: &'a CentralReport,
+    placement: Placement,
     clusters: Vec<(Database, Uuid)>,
     access: HostAccess,
     node_ips: Vec<IpAddr>,
@@ -94,15 +101,37 @@ async fn look(ctx: &WorkflowContext, terms: &CentralTerms, check: CheckCentral) 
 }
 
 impl<'a> Exchange<'a> {
-    /// Gathers what a change needs to know.
-    async fn begin(ctx: &'a WorkflowContext, terms: &'a CentralTerms, report: &CentralReport) -> WorkflowResult<Self> {
+    /// Gathers what a change needs to know, and gets approval for a new selector.
+    async fn begin(ctx: &'a WorkflowContext, terms: &'a CentralTerms, report: &'a CentralReport) -> WorkflowResult<Self> {
         let central = &report.central;
         let id = |database| central.raft(database).and_then(|raft| raft.cluster).map(|cluster| (database, cluster));
         let clusters: Vec<_> = Database::BOTH.into_iter().filter_map(id).collect();
         let access = terms.access.clone().unwrap_or_else(|| HostAccess::Pod { image: central.image.clone() });
         let node_ips = central.node_ips.clone();
-        let clients = clients::listed(ctx, &node_ips).await?;
-        Ok(Self { ctx, terms, clusters, access, node_ips, clients, evidence: Vec::new(), reaches_disks: false })
+        let clients = clients::listed(ctx, report.namespace(), &node_ips).await?;
+        let placement = report.installation.as_ref().map(|found| found.placement.clone()).unwrap_or_default();
+        let exchange = Self {
+            ctx,
+            terms,
+            report,
+            placement,
+            clusters,
+            access,
+            node_ips,
+            clients,
+            evidence: Vec::new(),
+            reaches_disks: false,
+        };
+        exchange.approve_switch().await?;
+        Ok(exchange)
+    }
+
+    fn namespace(&self) -> OvnNamespace {
+        self.report.namespace()
+    }
+
+    fn directory(&self) -> Option<DatabaseDirectory> {
+        self.report.installation.as_ref().map(|found| found.directory.clone())
     }
 
     /// The moment before the first write: inside a window that the whole change fits, with ovn-central as the plan saw it, and a copy of
@@ -135,7 +164,7 @@ impl<'a> Exchange<'a> {
     async fn back_up(&mut self) -> WorkflowResult<()> {
         let folder = self.ctx.run_id().to_string();
         for (database, _) in self.clusters.clone() {
-            let copy = BackUpDatabase { database, folder: folder.clone() };
+            let copy = BackUpDatabase { database, folder: folder.clone(), namespace: self.namespace() };
             let step = |_| self.ctx.run(copy.clone()).timeout(BACKUP_LIMIT);
             let copy = retry_or_ask(self.ctx, &format!("backup-{database}"), step).await?;
             self.evidence.push(format!("{database} database: {} ({} bytes, sha256 {})", copy.path, copy.bytes, copy.sha256));
@@ -147,7 +176,7 @@ impl<'a> Exchange<'a> {
     async fn agree(&self, name: &str, databases: &[Database], members: &[IpAddr]) -> WorkflowResult<Vec<String>> {
         let mut evidence = Vec::new();
         for &(database, cluster) in self.clusters.iter().filter(|(database, _)| databases.contains(database)) {
-            let wait = AwaitMembers { database, cluster, members: members.to_vec() };
+            let wait = AwaitMembers { database, cluster, members: members.to_vec(), namespace: self.namespace() };
             let step = |_| self.ctx.run(wait.clone()).timeout(MEMBERS_LIMIT).retry(WAIT_RETRIES);
             let agreed = retry_or_ask(self.ctx, &format!("members-{database}-{name}"), step).await?;
             evidence.push(format!("{database} database: {}", agreed.evidence));
@@ -158,13 +187,20 @@ impl<'a> Exchange<'a> {
     /// Sets replicas and `NODE_IPS`, and waits until every pod has them and both databases are whole again.
     async fn set_members(&mut self, name: &str, node_ips: Vec<IpAddr>) -> WorkflowResult<()> {
         let ctx = self.ctx;
-        let set = SetCentralMembers { node_ips: node_ips.clone(), was: self.node_ips.clone() };
+        let set = SetCentralMembers {
+            node_ips: node_ips.clone(),
+            was: self.node_ips.clone(),
+            namespace: self.namespace(),
+            switch_to: self.placement.switch_to().cloned(),
+        };
         retry_or_ask(ctx, &format!("set-{name}"), |_| ctx.run(set.clone())).await?;
-        let wait = AwaitCentralRollout { node_ips: node_ips.clone() };
+        let wait = AwaitCentralRollout { node_ips: node_ips.clone(), namespace: self.namespace() };
         retry_or_ask(ctx, &format!("rollout-{name}"), |_| ctx.run(wait.clone()).timeout(ROLLOUT_LIMIT).retry(WAIT_RETRIES))
             .await?;
+        let has_left = node_ips.len() < self.node_ips.len();
         self.node_ips = node_ips;
-        self.agree(name, &Database::BOTH, &self.node_ips).await.map(drop)
+        self.agree(name, &Database::BOTH, &self.node_ips).await?;
+        self.finish_placement(name, has_left).await
     }
 
     /// Notes that pods of ours may be out, before the first of them is made.
@@ -173,15 +209,18 @@ impl<'a> Exchange<'a> {
             return Ok(());
         }
         self.reaches_disks = true;
-        let text = "pods windlass-host-… in kube-system read the disks of nodes, each for one step. To delete them by hand: \
-                    kubectl delete pod -n kube-system -l app.kubernetes.io/managed-by=windlass";
-        self.ctx.hold(HOST_PODS, text, &None::<String>)
+        let namespace = self.namespace();
+        let text = format!(
+            "pods windlass-host-… in {namespace} read the disks of nodes, each for one step. To delete them by hand: \
+             kubectl delete pod -n {namespace} -l app.kubernetes.io/managed-by=windlass"
+        );
+        self.ctx.hold(HOST_PODS, &text, &None::<String>)
     }
 
     /// However it ended, cancelled too: no pod of ours stays out. A member that is half-way in or out stays owed.
     async fn end(self, outcome: WorkflowResult<CentralChanged>) -> WorkflowResult<CentralChanged> {
         if self.reaches_disks {
-            match retry_or_ask(self.ctx, HOST_PODS, |_| self.ctx.run(SweepHostPods {})).await {
+            match retry_or_ask(self.ctx, HOST_PODS, |_| self.ctx.run(SweepHostPods { namespace: self.namespace() })).await {
                 Ok(_) => self.ctx.give_back(HOST_PODS),
                 Err(left) => return outcome.and(Err(left)),
             }
@@ -195,7 +234,21 @@ impl<'a> Exchange<'a> {
         let seen = self.agree("at-the-end", &Database::BOTH, &self.node_ips).await?;
         self.evidence.extend(seen);
         self.ctx.give_back(OWED);
-        Ok(CentralChanged { from, to: self.node_ips.clone(), evidence: self.evidence.clone() })
+        Ok(CentralChanged { from, to: self.node_ips.clone(), evidence: self.evidence.clone(), follow_up: self.follow_up() })
+    }
+
+    fn follow_up(&self) -> Vec<String> {
+        let Some(advice) = self.report.upgrade_advice() else { return Vec::new() };
+        let left = self.report.leaving.iter().filter(|left| !left.gone && !self.node_ips.contains(&left.address));
+        let retire = left.map(|left| {
+let node = quote(&left.node);
+format!(
+                "if {node} should leave the cluster too: `kubectl drain {node} --ignore-daemonsets`, stop its kubelet and its ovs-ovn \
+                 container, `kubectl delete node {node}`, then check that `kubectl ko sbctl show` has no chassis for it; see \
+                 \"Taking the node out of the cluster\" in docs/ovn-central.md"
+)
+});
+        [advice].into_iter().chain(retire).collect()
     }
 }
 

@@ -6,9 +6,8 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::NodeName;
 use windlass_activities::ovn::central::RemoveCentralPod;
 use windlass_activities::ovn::check::{CentralReport, CheckCentral, Leaving};
-use windlass_activities::ovn::directory::{DIRECTORY, HostAccess, MoveDirectoryAside};
+use windlass_activities::ovn::directory::{HostAccess, MoveDirectoryAside};
 use windlass_activities::ovn::kick::KickServer;
-use windlass_activities::ovn::label::LabelNode;
 use windlass_engine::{Gate, WorkflowContext, WorkflowError, WorkflowResult};
 
 use super::{CentralChanged, CentralTerms, DISK_LIMIT, Exchange, kick_gate, look, question};
@@ -60,6 +59,7 @@ impl Exchange<'_> {
         let rest: Vec<IpAddr> = before.iter().copied().filter(|member| *member != address).collect();
         // A member whose node is gone may have lost its place in NODE_IPS by hand.
         let voters: Vec<IpAddr> = rest.iter().copied().chain([address]).collect();
+        self.prepare_switch(&rest).await?;
         for server in &leaving.servers {
             let database = server.database;
             self.ctx.status(format!("removing {node} from the {database} database"));
@@ -70,6 +70,8 @@ impl Exchange<'_> {
                 id: server.id,
                 short: server.short.clone(),
                 voters: voters.clone(),
+                namespace: self.namespace(),
+                placement: self.placement.clone(),
             };
             retry_or_ask(self.ctx, &format!("kick-{database}-{node}"), |_| self.ctx.run(kick.clone())).await?;
             // The next database only once this one is sure: never two changes at a time.
@@ -77,17 +79,17 @@ impl Exchange<'_> {
         }
         self.ctx.status(format!("removing {node} from the deployment"));
         if !leaving.gone {
-            let unlabel = LabelNode { node: node.clone(), central: false };
-            retry_or_ask(self.ctx, &format!("unlabel-{node}"), |_| self.ctx.run(unlabel.clone())).await?;
+            self.label(node, false).await?;
         }
         // Its pod goes first, by name: a ReplicaSet that is made smaller would choose one for itself, perhaps a healthy one.
-        let remove = RemoveCentralPod { node: node.clone(), address };
+        let remove = RemoveCentralPod { node: node.clone(), address, namespace: self.namespace() };
         retry_or_ask(self.ctx, &format!("pod-{node}"), |_| self.ctx.run(remove.clone())).await?;
         self.set_members(&format!("without-{node}"), rest).await?;
         self.tell_clients(&format!("without-{node}")).await?;
         if leaving.gone && matches!(self.access, HostAccess::Pod { .. }) {
+            let directory = self.directory().unwrap_or_default();
             // No pod reaches a machine that is no node; what joins is looked at before, whatever it was.
-            self.evidence.push(format!("{address} is no longer a node: the files in {DIRECTORY} on its disk were left there"));
+            self.evidence.push(format!("{address} is no longer a node: the files in {directory} on its disk were left there"));
             return Ok(());
         }
         self.put_aside(node, address).await
@@ -98,7 +100,14 @@ impl Exchange<'_> {
         self.ctx.status(format!("moving the databases on {node} aside"));
         self.reach_disks()?;
         let (access, marker) = (self.access.clone(), self.ctx.run_id().to_string());
-        let aside = MoveDirectoryAside { node: node.clone(), address, access, marker };
+        let aside = MoveDirectoryAside {
+            node: node.clone(),
+            address,
+            access,
+            marker,
+            namespace: self.namespace(),
+            directory: self.directory(),
+        };
         let moved =
             retry_or_ask(self.ctx, &format!("directory-{node}"), |_| self.ctx.run(aside.clone()).timeout(DISK_LIMIT)).await?;
         self.evidence.extend(moved.to.map(|to| format!("the databases of {node} were moved to {to} on its disk")));

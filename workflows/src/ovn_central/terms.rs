@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use windlass_activities::ovn::check::CentralReport;
 use windlass_activities::ovn::directory::HostAccess;
-use windlass_activities::ovn::{Database, list};
+use windlass_activities::ovn::{Database, Installation, list};
 use windlass_activities::windows::Calendar;
 
 /// The terms of a change. Everything absent is as it was before the term existed, so that old runs replay.
@@ -48,6 +48,9 @@ pub struct Pins {
     /// The address that shall join.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joining: Option<IpAddr>,
+    /// Namespace, directory and selector.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub installation: Option<Installation>,
 }
 
 impl Pins {
@@ -65,6 +68,7 @@ impl Pins {
             databases: databases.collect(),
             leaving: report.leaving.iter().flat_map(|leaving| &leaving.servers).map(|server| server.short.clone()).collect(),
             joining: report.joining,
+            installation: report.installation.clone(),
         }
     }
 
@@ -81,6 +85,9 @@ impl Pins {
         differs("NODE_IPS", list(&self.node_ips), list(&now.node_ips));
         differs("the servers that leave", self.leaving.join(", "), now.leaving.join(", "));
         differs("the address that joins", joining(self), joining(now));
+        if let (Some(planned), Some(found)) = (&self.installation, &now.installation) {
+            differs("the installation", planned.to_string(), found.to_string());
+        }
         for database in Database::BOTH {
             differs(&format!("the {database} database"), self.in_words(database), now.in_words(database));
         }

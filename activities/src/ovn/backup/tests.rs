@@ -50,7 +50,7 @@ async fn only_a_whole_database_of_the_schema_is_a_copy() {
 #[tokio::test]
 async fn the_same_copy_is_kept_once_and_privately() {
     let files = tempfile::tempdir().unwrap();
-    let back_up = BackUpDatabase { database: Database::Northbound, folder: "run".to_owned() };
+    let back_up = BackUpDatabase { database: Database::Northbound, folder: "run".to_owned(), namespace: OvnNamespace::default() };
     let folder = make_folder(files.path(), &back_up.folder).await.unwrap();
     let source = Source { pod: "c-1".to_owned(), role: "follower" };
     let kept = async || {
@@ -84,6 +84,6 @@ async fn a_copy_stays_below_the_folder_for_copies() {
         assert_eq!(make_folder(files.path(), folder).await.unwrap_err().code, "bad-folder", "{folder}");
     }
     let cluster = Server::healthy().cluster().await;
-    let back_up = BackUpDatabase { database: Database::Southbound, folder: "run".to_owned() };
+    let back_up = BackUpDatabase { database: Database::Southbound, folder: "run".to_owned(), namespace: OvnNamespace::default() };
     assert_eq!(back_up.run(attempt(&cluster).0).await.unwrap_err().code, "no-place");
 }

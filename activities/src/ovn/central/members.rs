@@ -7,19 +7,27 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::{CONTAINER, NAME as DEPLOYMENT, NODE_IPS, changed, permitted, told};
 use crate::cluster::{Cluster, Patch};
 use crate::machine_health::changed_meanwhile;
+use crate::ovn::label::NodeLabel;
+use crate::ovn::placement::{self, planned_switch, switch_patch};
 use crate::ovn::template::{Told, change_in_words};
-use crate::ovn::{Act, Central, NAMESPACE, list};
+use crate::ovn::{Act, Central, CentralPod, OvnNamespace, list};
 use crate::requests::patch_line;
 use crate::views::{Deployment, View as _};
 
 /// Sets `spec.replicas` and `NODE_IPS` of ovn-central in one patch, which restarts its pods one after the other; refuses if either is
-/// neither as it was nor as it shall be, and if the quorum guard does not let a restart.
+/// neither as it was nor as it shall be, if the quorum guard does not allow a restart, or if the eligible nodes are not the members.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SetCentralMembers {
     /// `NODE_IPS` as it shall be, in order: a new address comes last.
     pub node_ips: Vec<IpAddr>,
     /// `NODE_IPS` as it was.
     pub was: Vec<IpAddr>,
+    /// The namespace of Kube-OVN.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub namespace: OvnNamespace,
+    /// The label that replaces its node selector and required node affinity, in the same patch.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub switch_to: Option<NodeLabel>,
 }
 
 /// That ovn-central is set so.
@@ -38,13 +46,15 @@ impl Activity for SetCentralMembers {
     type Output = CentralSet;
 
     fn summary(&self) -> String {
-        format!("set ovn-central to {} replicas and NODE_IPS {}", self.node_ips.len(), list(&self.node_ips))
+        let switch = self.switch_to.as_ref().map(|label| format!(", on nodes with {label}")).unwrap_or_default();
+        format!("set ovn-central to {} replicas and NODE_IPS {}{switch}", self.node_ips.len(), list(&self.node_ips))
     }
 
     fn requests(&self) -> Vec<String> {
         let replicas = json!({"op": "replace", "path": "/spec/replicas", "value": self.node_ips.len()});
-        let patch = Patch::Json(json!([replicas, change_in_words(CONTAINER, NODE_IPS, &self.node_ips)]));
-        vec![patch_line::<Deployment>(Some(NAMESPACE), DEPLOYMENT, &patch)]
+        let members = [replicas, change_in_words(CONTAINER, NODE_IPS, &self.node_ips)];
+        let patch = Patch::Json(members.into_iter().chain(self.switch_to.iter().flat_map(planned_switch)).collect());
+        vec![patch_line::<Deployment>(Some(self.namespace.as_str()), DEPLOYMENT, &patch)]
     }
 
     fn assumed(&self) -> Option<CentralSet> {
@@ -54,15 +64,18 @@ impl Activity for SetCentralMembers {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<CentralSet, ActivityError> {
         let permanent = |message| ActivityError::permanent("members-refused", message);
         self.keeps_order().map_err(permanent)?;
-        let deployment: Deployment = cx.world().must_get(Some(NAMESPACE), DEPLOYMENT).await?;
+        let deployment: Deployment = cx.world().must_get(Some(self.namespace.as_str()), DEPLOYMENT).await?;
         let told = told(&deployment)?;
         let Some(operations) = self.decide(&deployment, &told).map_err(permanent)? else {
             return Ok(CentralSet { generation: deployment.generation(), already: true });
         };
-        let central = permitted(&cx, Act::RestartAll).await?;
-        self.keeps_members(&central).map_err(permanent)?;
+        let look = permitted(&cx, &self.namespace, Act::RestartAll).await?;
+        self.keeps_members(&look.central).map_err(permanent)?;
+        placement::guard(look.template(), self.switch_to.as_ref(), &look.nodes, &self.node_ips)?;
+        self.spares_members(&look.central.pods)?;
         let patch = Patch::Json(Value::Array(operations));
-        let set: Deployment = cx.world().patch(Some(NAMESPACE), DEPLOYMENT, &patch).await.map_err(changed_meanwhile)?;
+        let set: Deployment =
+            cx.world().patch(Some(self.namespace.as_str()), DEPLOYMENT, &patch).await.map_err(changed_meanwhile)?;
         Ok(CentralSet { generation: set.generation(), already: false })
     }
 }
@@ -72,7 +85,8 @@ impl SetCentralMembers {
     fn decide(&self, deployment: &Deployment, told: &Told) -> Result<Option<Vec<Value>>, String> {
         let (was, goal) = (count(&self.was), count(&self.node_ips));
         let replicas = deployment.spec.replicas.unwrap_or(1);
-        if told.addresses == self.node_ips && replicas == goal {
+        let switch = self.switch_to.as_ref().map(|label| switch_patch(&deployment.spec.template.spec, label)).unwrap_or_default();
+        if told.addresses == self.node_ips && replicas == goal && switch.is_empty() {
             return Ok(None);
         }
         if told.addresses != self.was && told.addresses != self.node_ips {
@@ -89,7 +103,19 @@ impl SetCentralMembers {
             json!({"op": "replace", "path": "/spec/replicas", "value": goal}),
         ];
         operations.extend(told.change(&self.node_ips));
+        operations.extend(switch);
         Ok(Some(operations))
+    }
+
+    /// Until the switch, the old template can start a pod on a node that is no member. A ReplicaSet that shrinks deletes pods that are not
+    /// ready first, so that pod must be the only such one.
+    fn spares_members(&self, pods: &[CentralPod]) -> Result<(), ActivityError> {
+        let is_member = |pod: &CentralPod| pod.address.is_some_and(|address| self.node_ips.contains(&address));
+        let shrinks = self.switch_to.is_some() && self.node_ips.len() < self.was.len();
+        let Some(pod) = pods.iter().find(|pod| shrinks && pod.runs && pod.ready != is_member(pod)) else { return Ok(()) };
+        let state = if pod.ready { "is ready but not a member" } else { "is a member but not ready" };
+        let message = format!("pod {} {state}, so scaling down could delete a member's pod; check it, then retry", pod.name);
+        Err(ActivityError::transient("quorum-guard", message))
     }
 
     /// A pod whose address comes first founds a cluster of its own when it reaches no leader: no new address may come before an old one.
@@ -142,7 +168,12 @@ mod tests {
     #[test]
     fn members_are_set_from_what_was_planned_or_not_at_all() {
         let check = |replicas: i32, found: &str, expect: Result<usize, &str>| {
-            let set = SetCentralMembers { was: ips("1,2,3"), node_ips: ips("1,3") };
+            let set = SetCentralMembers {
+                was: ips("1,2,3"),
+                node_ips: ips("1,3"),
+                namespace: OvnNamespace::default(),
+                switch_to: None,
+            };
             let deployment = deployment(replicas, &list(&ips(found)));
             let decided = set.decide(&deployment, &told(&deployment).unwrap());
             let decided = decided.map(|operations| operations.unwrap_or_default().len());
@@ -164,7 +195,8 @@ mod tests {
     #[test]
     fn an_address_that_is_new_comes_last() {
         let check = |was: &str, node_ips: &str, expect: bool| {
-            let set = SetCentralMembers { was: ips(was), node_ips: ips(node_ips) };
+            let set =
+                SetCentralMembers { was: ips(was), node_ips: ips(node_ips), namespace: OvnNamespace::default(), switch_to: None };
             assert_eq!(set.keeps_order().is_ok(), expect, "{was} -> {node_ips}");
         };
         check("1,2,3", "1,2", true);
@@ -179,7 +211,8 @@ mod tests {
 
     #[test]
     fn the_patch_tests_both_values_and_sets_both() {
-        let set = SetCentralMembers { was: ips("1,2"), node_ips: ips("1,2,3") };
+        let set =
+            SetCentralMembers { was: ips("1,2"), node_ips: ips("1,2,3"), namespace: OvnNamespace::default(), switch_to: None };
         let deployment = deployment(2, "10.0.0.1,10.0.0.2");
         let operations = set.decide(&deployment, &told(&deployment).unwrap()).unwrap().unwrap();
         let variable = "/spec/template/spec/containers/0/env/1";

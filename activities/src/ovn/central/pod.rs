@@ -7,7 +7,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::permitted;
 use crate::cluster::{Cluster, Query};
 use crate::ids::NodeName;
-use crate::ovn::{Act, NAMESPACE};
+use crate::ovn::{Act, OvnNamespace};
 use crate::views::{Pod, View as _};
 
 /// Deletes every pod of ovn-central on a node that is a member of neither database any more, each by its uid.
@@ -19,6 +19,9 @@ pub struct RemoveCentralPod {
     pub node: NodeName,
     /// Its address, which must be in neither database.
     pub address: IpAddr,
+    /// The namespace of Kube-OVN.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub namespace: OvnNamespace,
 }
 
 /// That a pod is gone or on its way.
@@ -39,7 +42,7 @@ impl Activity for RemoveCentralPod {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("DELETE {}/… with its uid", Pod::url_path(&(), Some(NAMESPACE)))]
+        vec![format!("DELETE {}/… with its uid", Pod::url_path(&(), Some(self.namespace.as_str())))]
     }
 
     fn assumed(&self) -> Option<PodRemoved> {
@@ -47,15 +50,15 @@ impl Activity for RemoveCentralPod {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PodRemoved, ActivityError> {
-        let query = Query { namespace: Some(NAMESPACE.to_owned()), labels: Some(CENTRAL.to_owned()), ..Query::default() };
+        let query = Query { namespace: Some(self.namespace.to_string()), labels: Some(CENTRAL.to_owned()), ..Query::default() };
         let pods: Vec<Pod> = cx.world().list(&query).await?;
         let here = |pod: &&Pod| pod.spec.node_name.as_deref() == Some(self.node.as_str()) || host(pod) == Some(self.address);
         let mut already = true;
         for pod in pods.iter().filter(here).filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
             self.is_where_it_should_be(pod)?;
             // The look at both databases is the last thing before the deletion.
-            permitted(&cx, Act::Delete { address: self.address }).await?;
-            match cx.world().delete::<Pod>(Some(NAMESPACE), pod.name(), pod.uid_text()).await {
+            permitted(&cx, &self.namespace, Act::Delete { address: self.address }).await?;
+            match cx.world().delete::<Pod>(Some(self.namespace.as_str()), pod.name(), pod.uid_text()).await {
                 Ok(()) => already = false,
                 // Gone, or its successor has its name.
                 Err(error) if error.is_not_found() || error.is_precondition() => {}

@@ -8,7 +8,7 @@ use super::{CONTAINER, NAME as DEPLOYMENT, NODE_IPS, changed, told};
 use crate::cluster::{Cluster, Query};
 use crate::ovn::rollout::{Progress, of_deployment, troubles};
 use crate::ovn::template::Told;
-use crate::ovn::{NAMESPACE, list};
+use crate::ovn::{OvnNamespace, list};
 use crate::views::{Deployment, Pod, View as _};
 
 /// A member needs some ten seconds to come back.
@@ -21,6 +21,9 @@ const LIMIT: Duration = Duration::from_secs(15 * 60);
 pub struct AwaitCentralRollout {
     /// `NODE_IPS` that they were started with.
     pub node_ips: Vec<IpAddr>,
+    /// The namespace of Kube-OVN.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub namespace: OvnNamespace,
 }
 
 /// That a rollout is done.
@@ -46,9 +49,9 @@ impl Activity for AwaitCentralRollout {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<RolledOut, ActivityError> {
         let until = cx.now().plus(LIMIT);
-        let pods = Query { namespace: Some(NAMESPACE.to_owned()), labels: Some(format!("app={DEPLOYMENT}")), fields: None };
+        let pods = Query { namespace: Some(self.namespace.to_string()), labels: Some(format!("app={DEPLOYMENT}")), fields: None };
         loop {
-            let deployment: Deployment = cx.world().must_get(Some(NAMESPACE), DEPLOYMENT).await?;
+            let deployment: Deployment = cx.world().must_get(Some(self.namespace.as_str()), DEPLOYMENT).await?;
             let found = told(&deployment)?.addresses;
             if found != self.node_ips {
                 let message = changed(&found, &self.node_ips, &self.node_ips);
@@ -123,7 +126,7 @@ mod tests {
     /// Seen to fail with: the pods' own environment not looked at; pods that end counted.
     #[test]
     fn a_rollout_is_done_when_the_pods_themselves_show_it() {
-        let wait = AwaitCentralRollout { node_ips: vec!["10.0.0.1".parse().unwrap()] };
+        let wait = AwaitCentralRollout { node_ips: vec!["10.0.0.1".parse().unwrap()], namespace: OvnNamespace::default() };
         let check = |available: i32, pods: &[Pod], expect: Result<&str, &str>| {
             let status = json!({"observedGeneration": 1, "replicas": 1, "updatedReplicas": 1, "availableReplicas": available});
             let deployment = json!({"metadata": {"generation": 1}, "spec": {"replicas": 1}, "status": status});

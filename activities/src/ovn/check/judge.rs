@@ -3,15 +3,26 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use super::super::directory::DatabaseDirectory;
 use super::super::guard::{self, Act};
-use super::super::look::{Look, address_of, is_labelled};
-use super::super::{Central, Database, Raft, Server, Standing, list};
+use super::super::look::{Look, address_of};
+use super::super::placement::{self, Placement, selects};
+use super::super::{Central, Database, Installation, Installer, Raft, Server, Standing, list};
 use super::{CentralReport, CheckCentral, Leaving, LeavingServer, version};
 use crate::ids::NodeName;
 use crate::parse::find_node;
 use crate::views::{Conditions as _, Node, Status, View};
 
-pub(super) fn judge(check: &CheckCentral, look: &Look) -> CentralReport {
+pub(super) fn judge(check: &CheckCentral, look: &Look, directory: &DatabaseDirectory) -> CentralReport {
+    let stages = stages(check, look);
+    let joining = check.add.as_ref().and_then(|name| node_named(name, look));
+    let installation = Installation {
+        namespace: look.namespace.clone(),
+        directory: directory.clone(),
+        selector: placement::describe(look.template()),
+        placement: Placement::choose(look.template(), &look.nodes, joining, &stages),
+        installer: Installer::of(&look.deployment),
+    };
     let mut report = CentralReport {
         central: look.central.clone(),
         leaving: None,
@@ -19,31 +30,63 @@ pub(super) fn judge(check: &CheckCentral, look: &Look) -> CentralReport {
         nodes: u32::try_from(look.nodes.len()).unwrap_or(u32::MAX),
         blockers: Vec::new(),
         warnings: Vec::new(),
+        installation: None,
     };
     let verdict = version::judge(look.central.version.as_ref(), &look.central.image, check.add_first);
     report.blockers.extend(verdict.blocker);
     report.warnings.extend(verdict.warning);
     let gone = check.remove.as_ref().and_then(|name| gone(name, look));
-    report.sets(look, gone);
+    report.sets(look, gone, &installation);
     if let Some(node) = &check.remove {
-        report.remove(node, look);
+        report.remove(node, look, directory);
     }
     if let Some(node) = &check.add {
-        report.add(node, check, look);
+        report.add(node, check, look, &installation.placement);
     }
     report.order(check);
+    if report.blockers.is_empty() {
+        report.eligibility(look, &installation.placement, &stages);
+    }
+    report.warnings.extend(installation.switch_notice());
+    report.installation = Some(installation);
     report.blockers = distinct(report.blockers);
     report.warnings = distinct(report.warnings);
     report
 }
 
+fn node_named<'a>(name: &NodeName, look: &'a Look) -> Option<&'a Node> {
+    look.nodes.iter().find(|node| node.name() == name.as_str())
+}
+
+/// The members after each rollout of the change.
+fn stages(check: &CheckCentral, look: &Look) -> Vec<Vec<IpAddr>> {
+    let now = &look.central.node_ips;
+    let address = |name| node_named(name, look).and_then(|node| address_of(node, now)).or_else(|| gone(name, look));
+    let (leaving, joining) = (check.remove.as_ref().and_then(address), check.add.as_ref().and_then(address));
+    let rest = || now.iter().copied().filter(|member| Some(*member) != leaving);
+    let between = if check.add_first { now.iter().copied().chain(joining).collect() } else { rest().collect() };
+    leaving.and(joining).map(|_| between).into_iter().chain([rest().chain(joining).collect()]).collect()
+}
+
 impl CentralReport {
+    /// Asks the guard of each rollout now, with the labels as the run will have set them.
+    fn eligibility(&mut self, look: &Look, placement: &Placement, stages: &[Vec<IpAddr>]) {
+        let changing = [look.central.node_ips.clone(), stages.concat()].concat();
+        for members in stages {
+            let nodes = placement.relabelled(&look.nodes, &changing, members);
+            let verdict = placement::guard(look.template(), placement.switch_to(), &nodes, members);
+            self.blockers.extend(verdict.err().map(|refusal| refusal.message));
+        }
+    }
+
     /// `NODE_IPS`, labels and the servers of both databases must name the same addresses, but for a member that shall leave and whose
     /// node is gone: its label went with the node, and its place in `NODE_IPS` perhaps by hand.
-    fn sets(&mut self, look: &Look, gone: Option<IpAddr>) {
+    fn sets(&mut self, look: &Look, gone: Option<IpAddr>, installation: &Installation) {
         let central = &look.central;
-        for node in look.nodes.iter().filter(|node| is_labelled(node) && address_of(node, &central.node_ips).is_none()) {
-            self.blockers.push(format!("node {} has the label kube-ovn/role=master but no address", node.name()));
+        for node in
+            look.nodes.iter().filter(|node| selects(look.template(), node) && address_of(node, &central.node_ips).is_none())
+        {
+            self.blockers.push(format!("node {} has the label {} but no address", node.name(), installation.selector));
         }
         let staying = |mut addresses: BTreeSet<IpAddr>| {
             addresses.retain(|address| Some(*address) != gone);
@@ -57,7 +100,9 @@ impl CentralReport {
             self.blockers.push(format!("the members of the {} database are unknown: {}", raft.database, why.join("; ")));
         }
         let known = || central.databases.iter().filter(|raft| is_known(raft));
-        let differ = known().any(|raft| staying(voters(raft)) != given) || labelled != given;
+        // Labels that are not Kube-OVN's may be on any node; `eligibility` judges those.
+        let by_label = matches!(installation.placement, Placement::Label(_));
+        let differ = known().any(|raft| staying(voters(raft)) != given) || (by_label && labelled != given);
         if differ || twice {
             let help = by_address(look).map(|help| format!("; {help}")).unwrap_or_default();
             let sets = sets_side_by_side(central);
@@ -73,9 +118,9 @@ impl CentralReport {
         }
     }
 
-    fn remove(&mut self, name: &NodeName, look: &Look) {
+    fn remove(&mut self, name: &NodeName, look: &Look, directory: &DatabaseDirectory) {
         let central = &look.central;
-        let (address, gone) = match (look.nodes.iter().find(|node| node.name() == name.as_str()), gone(name, look)) {
+        let (address, gone) = match (node_named(name, look), gone(name, look)) {
             (Some(node), _) => {
                 let member = |address: &IpAddr| central.databases.iter().any(|raft| voter(raft, *address).is_some());
                 let found = node.internal_addresses().find(member).or_else(|| address_of(node, &central.node_ips));
@@ -120,7 +165,7 @@ impl CentralReport {
         }
         if gone && self.leaving.is_some() {
             self.warnings.push(format!(
-                "no node has the address {address} any more, so its disk is left as it is; move /etc/origin/ovn aside there \
+                "no node has the address {address} any more, so its disk is left as it is; move {directory} aside there \
                  before that machine joins again"
             ));
         }
@@ -185,9 +230,9 @@ impl CentralReport {
         }
     }
 
-    fn add(&mut self, name: &NodeName, check: &CheckCentral, look: &Look) {
+    fn add(&mut self, name: &NodeName, check: &CheckCentral, look: &Look, placement: &Placement) {
         let central = &look.central;
-        let Some(node) = look.nodes.iter().find(|node| node.name() == name.as_str()) else {
+        let Some(node) = node_named(name, look) else {
             self.blockers.push(format!("node {name}, which should join, does not exist{}", meant(name, look)));
             return;
         };
@@ -214,7 +259,7 @@ impl CentralReport {
         self.joining = Some(address);
         // The same node, with empty databases, is an exchange, too.
         if check.remove.as_ref() != Some(name) {
-            self.stranger(node, address, look);
+            self.stranger(node, address, look, placement);
         }
         if check.remove.is_none() || check.add_first {
             for raft in central.databases.iter().filter(|raft| is_known(raft)) {
@@ -232,7 +277,7 @@ impl CentralReport {
     }
 
     /// Nothing may know the new member yet (F57).
-    fn stranger(&mut self, node: &Node, address: IpAddr, look: &Look) {
+    fn stranger(&mut self, node: &Node, address: IpAddr, look: &Look, placement: &Placement) {
         let name = node.name();
         for raft in &look.central.databases {
             if let Some(server) = raft.at(address) {
@@ -251,8 +296,8 @@ impl CentralReport {
                 list(&look.central.node_ips)
             ));
         }
-        if is_labelled(node) {
-            self.blockers.push(format!("{name}, which should join, already has the label kube-ovn/role=master; remove it first"));
+        if let Some(label) = placement.label().filter(|label| label.is_on(node)) {
+            self.blockers.push(format!("{name}, which should join, already has the label {label}; remove it first"));
         }
     }
 

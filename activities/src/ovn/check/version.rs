@@ -2,8 +2,8 @@
 
 use semver::Version;
 
-/// When a member was taken out, the start scripts of these versions find fewer servers than addresses in `NODE_IPS`, take the database
-/// for damaged, and delete it on every survivor (kube-ovn#6363).
+/// When a member was taken out, the leader checker of these versions finds fewer servers than addresses in `NODE_IPS`, takes the
+/// database for damaged, and deletes it on every survivor (kube-ovn#6363).
 const DELETING: [(u64, u64, u64); 4] = [(1, 15, 9), (1, 15, 10), (1, 16, 0), (1, 16, 1)];
 
 /// What speaks against an exchange under a version, and what a person should know of it.

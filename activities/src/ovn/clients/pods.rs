@@ -12,7 +12,6 @@ use super::workload::{Found, Pods};
 use super::{Client, OVN_DB_IPS, Workload, unreadable};
 use crate::cluster::Cluster;
 use crate::ids::NodeName;
-use crate::ovn::NAMESPACE;
 use crate::ovn::central::PodRemoved;
 use crate::ovn::rollout::troubles;
 use crate::ovn::template::Told;
@@ -78,7 +77,7 @@ async fn read(cluster: &Cluster, client: &Client) -> Result<Option<(DaemonSet, V
     if client.kind == Workload::Deployment {
         return Ok(None);
     }
-    let found = Found::read(cluster, client.kind, &client.name).await?;
+    let found = Found::read(cluster, client).await?;
     let told = Told::read(&found.template().spec, &client.container, OVN_DB_IPS).map_err(|why| unreadable(&client.name, &why))?;
     let pods = found.pods(cluster).await?;
     Ok(by_hand(found, &pods).map(|set| (set, told.addresses, pods)))
@@ -112,7 +111,7 @@ impl Activity for RestartOvsPod {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("DELETE /api/v1/namespaces/{NAMESPACE}/pods/{} with its uid", self.pod.name)]
+        vec![format!("DELETE /api/v1/namespaces/{}/pods/{} with its uid", self.client.namespace, self.pod.name)]
     }
 
     fn assumed(&self) -> Option<PodRemoved> {
@@ -144,7 +143,7 @@ impl Activity for RestartOvsPod {
 impl RestartOvsPod {
     /// Whether it was there to be deleted: else it is gone, or its successor has its name.
     async fn delete(&self, cx: &ActivityContext<Cluster>) -> Result<bool, ActivityError> {
-        match cx.world().delete::<Pod>(Some(NAMESPACE), &self.pod.name, &self.pod.uid).await {
+        match cx.world().delete::<Pod>(Some(self.client.namespace.as_str()), &self.pod.name, &self.pod.uid).await {
             Ok(()) => Ok(true),
             Err(error) if error.is_not_found() || error.is_precondition() => Ok(false),
             Err(error) => Err(error.into()),

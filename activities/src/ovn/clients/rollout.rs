@@ -59,7 +59,7 @@ impl Activity for AwaitClient {
         let mut still = Still::default();
         let (client, until) = (&self.client, cx.now().plus(LIMIT));
         loop {
-            let found = Found::read(cx.world(), client.kind, &client.name).await?;
+            let found = Found::read(cx.world(), client).await?;
             let told = Told::read(&found.template().spec, &client.container, OVN_DB_IPS);
             let told = told.map_err(|why| unreadable(&client.name, &why))?;
             if told.addresses != self.addresses {

@@ -3,6 +3,7 @@ use serde_json::json;
 use windlass_engine::FailureKind;
 
 use super::*;
+use crate::ovn::NAMESPACE;
 use crate::testing::{Fault, Server, attempt};
 
 pub(in crate::ovn::clients) const SETS: &str = "/apis/apps/v1/namespaces/kube-system/daemonsets";
@@ -28,15 +29,23 @@ pub(in crate::ovn::clients) fn put(server: &Server, kind: Workload, object: Valu
 }
 
 pub(in crate::ovn::clients) fn client(kind: Workload, name: &str, told: &str) -> Client {
-    Client { kind, name: name.to_owned(), container: "main".to_owned(), addresses: ips(told), on_delete: false }
+    Client {
+        kind,
+        name: name.to_owned(),
+        container: "main".to_owned(),
+        addresses: ips(told),
+        on_delete: false,
+        namespace: OvnNamespace::default(),
+        per_member: false,
+    }
 }
 
 fn server() -> Server {
     let server = Server::healthy();
-    for name in ["ovn-central", "kube-ovn-monitor", "kube-ovn-controller"] {
+    for name in ["ovn-central", "ovn-ic-controller", "kube-ovn-controller"] {
         put(&server, Workload::Deployment, workload(name, if name == "ovn-central" { "" } else { "1,2" }));
     }
-    for name in ["kube-ovn-cni", "ovs-ovn"] {
+    for name in ["ovs-ovn-dpdk", "ovs-ovn"] {
         put(&server, Workload::DaemonSet, workload(name, "1,2"));
     }
     server.edit(SETS, "ovs-ovn", |set| set["spec"]["updateStrategy"] = json!({"type": "OnDelete"}));
@@ -48,18 +57,18 @@ fn server() -> Server {
 async fn whoever_is_told_is_listed_in_the_order_of_need() {
     let server = server();
     let cluster = server.cluster().await;
-    let found = ListClients {}.run(attempt(&cluster).0).await.unwrap();
+    let found = ListClients { namespace: OvnNamespace::default() }.run(attempt(&cluster).0).await.unwrap();
     let names: Vec<(&str, bool)> = found.iter().map(|client| (client.name.as_str(), client.on_delete)).collect();
-    let expect = [("ovs-ovn", true), ("kube-ovn-controller", false), ("kube-ovn-cni", false), ("kube-ovn-monitor", false)];
+    let expect = [("ovs-ovn", true), ("kube-ovn-controller", false), ("ovn-ic-controller", false), ("ovs-ovn-dpdk", false)];
     assert_eq!(names, expect);
     assert!(found.iter().all(|client| client.container == "main" && client.addresses == ips("1,2")), "{found:?}");
 
     let containers = "/spec/template/spec/containers/0/env/1/value";
-    server.edit(SETS, "kube-ovn-cni", |set| *set.pointer_mut(containers).unwrap() = json!("ovn-db.example.com"));
-    let error = ListClients {}.run(attempt(&cluster).0).await.unwrap_err();
+    server.edit(SETS, "ovs-ovn-dpdk", |set| *set.pointer_mut(containers).unwrap() = json!("ovn-db.example.com"));
+    let error = ListClients { namespace: OvnNamespace::default() }.run(attempt(&cluster).0).await.unwrap_err();
     assert_eq!(
         error.to_string(),
-        "the database addresses of kube-ovn-cni can't be read: OVN_DB_IPS of container main has \"ovn-db.example.com\", which \
+        "the database addresses of ovs-ovn-dpdk can't be read: OVN_DB_IPS of container main has \"ovn-db.example.com\", which \
          is not an address; check it, then plan again"
     );
 }

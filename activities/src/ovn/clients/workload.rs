@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 
 use windlass_engine::ActivityError;
 
-use super::Workload;
+use super::{Client, Workload};
 use crate::cluster::{Cluster, Patch, Query};
 use crate::error::CallError;
-use crate::ovn::NAMESPACE;
 use crate::requests::patch_line;
 use crate::views::{Conditions as _, DaemonSet, Deployment, LabelSelector, Node, Pod, PodTemplate, Status, View as _};
 
@@ -18,10 +17,11 @@ pub(super) enum Found {
 }
 
 impl Found {
-    pub(super) async fn read(cluster: &Cluster, kind: Workload, name: &str) -> Result<Self, ActivityError> {
+    pub(super) async fn read(cluster: &Cluster, client: &Client) -> Result<Self, ActivityError> {
+        let Client { kind, name, namespace, .. } = client;
         Ok(match kind {
-            Workload::Deployment => Self::Deployment(cluster.must_get(Some(NAMESPACE), name).await?),
-            Workload::DaemonSet => Self::DaemonSet(cluster.must_get(Some(NAMESPACE), name).await?),
+            Workload::Deployment => Self::Deployment(cluster.must_get(Some(namespace.as_str()), name).await?),
+            Workload::DaemonSet => Self::DaemonSet(cluster.must_get(Some(namespace.as_str()), name).await?),
         })
     }
 
@@ -29,6 +29,13 @@ impl Found {
         match self {
             Self::Deployment(deployment) => &deployment.spec.template,
             Self::DaemonSet(set) => &set.spec.template,
+        }
+    }
+
+    fn namespace(&self) -> &str {
+        match self {
+            Self::Deployment(deployment) => deployment.namespace_name(),
+            Self::DaemonSet(set) => set.namespace_name(),
         }
     }
 
@@ -41,15 +48,16 @@ impl Found {
 
     pub(super) async fn patch(&self, cluster: &Cluster, patch: &Patch) -> Result<(), CallError> {
         match self {
-            Self::Deployment(one) => cluster.patch::<Deployment>(Some(NAMESPACE), one.name(), patch).await.map(drop),
-            Self::DaemonSet(one) => cluster.patch::<DaemonSet>(Some(NAMESPACE), one.name(), patch).await.map(drop),
+            Self::Deployment(one) => cluster.patch::<Deployment>(Some(self.namespace()), one.name(), patch).await.map(drop),
+            Self::DaemonSet(one) => cluster.patch::<DaemonSet>(Some(self.namespace()), one.name(), patch).await.map(drop),
         }
     }
 
-    pub(super) fn patch_line(kind: Workload, name: &str, patch: &Patch) -> String {
+    pub(super) fn patch_line(client: &Client, patch: &Patch) -> String {
+        let Client { kind, name, namespace, .. } = client;
         match kind {
-            Workload::Deployment => patch_line::<Deployment>(Some(NAMESPACE), name, patch),
-            Workload::DaemonSet => patch_line::<DaemonSet>(Some(NAMESPACE), name, patch),
+            Workload::Deployment => patch_line::<Deployment>(Some(namespace.as_str()), name, patch),
+            Workload::DaemonSet => patch_line::<DaemonSet>(Some(namespace.as_str()), name, patch),
         }
     }
 
@@ -57,7 +65,7 @@ impl Found {
     pub(super) async fn pods(&self, cluster: &Cluster) -> Result<Pods, CallError> {
         let selector = self.selector();
         let labels: Vec<String> = selector.match_labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        let query = Query { namespace: Some(NAMESPACE.to_owned()), labels: Some(labels.join(",")), ..Query::default() };
+        let query = Query { namespace: Some(self.namespace().to_owned()), labels: Some(labels.join(",")), ..Query::default() };
         let mut pods: Vec<Pod> = cluster.list(&query).await?;
         pods.retain(|pod| selector.selects(pod.metadata.labels.as_ref()) && !pod.has_ended());
         pods.sort_by(|a, b| (&a.spec.node_name, a.name()).cmp(&(&b.spec.node_name, b.name())));

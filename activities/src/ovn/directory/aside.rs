@@ -1,15 +1,16 @@
+use std::fmt::Display;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::host::{Host, Place};
-use super::{DIRECTORY, HostAccess, NAME as NAME_THERE, PARENT};
+use super::{DatabaseDirectory, HostAccess};
 use crate::cluster::Cluster;
 use crate::exec::Purpose;
 use crate::ids::NodeName;
 use crate::ovn::central::permitted;
-use crate::ovn::{Act, CentralPod};
+use crate::ovn::{Act, CentralPod, OvnNamespace};
 
 /// Moves the directory of the databases aside on a node that is a member of neither any more.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -22,6 +23,12 @@ pub struct MoveDirectoryAside {
     pub access: HostAccess,
     /// What the new name ends in: the run and the step, so that a repeat is known.
     pub marker: String,
+    /// The namespace of Kube-OVN.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub namespace: OvnNamespace,
+    /// The directory as planned, if the run recorded it. The Deployment decides.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub directory: Option<DatabaseDirectory>,
 }
 
 /// That a directory is aside.
@@ -40,11 +47,13 @@ impl Activity for MoveDirectoryAside {
     type Output = DirectoryMoved;
 
     fn summary(&self) -> String {
-        format!("move {DIRECTORY} on {} aside", self.node)
+        let directory = self.directory.clone().unwrap_or_default();
+        format!("move {directory} on {} aside", self.node)
     }
 
     fn requests(&self) -> Vec<String> {
-        self.access.requests(&self.node, self.address, &["mv", "-T", "-n", DIRECTORY, &format!("{PARENT}/{}", self.target())])
+        let directory = self.directory.clone().unwrap_or_default();
+        self.access.requests(self.place(&directory), &["mv", "-T", "-n", &directory.to_string(), &self.target(&directory)])
     }
 
     fn assumed(&self) -> Option<DirectoryMoved> {
@@ -52,12 +61,13 @@ impl Activity for MoveDirectoryAside {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<DirectoryMoved, ActivityError> {
+        let directory = DatabaseDirectory::read(cx.world(), &self.namespace, self.directory.as_ref()).await?;
         self.check_marker()?;
-        self.place().check(cx.world(), &self.access).await?;
+        self.place(&directory).check(cx.world(), &self.access).await?;
         // Before a pod is made for it; and once more right before the move.
         self.is_free(&cx).await?;
-        let host = Host::new(&cx, self.place(), &self.access)?;
-        let moved = self.moved(&cx, &host).await;
+        let host = Host::new(&cx, self.place(&directory), &self.access)?;
+        let moved = self.moved(&cx, &host, &directory).await;
         host.close(moved).await
     }
 }
@@ -72,12 +82,13 @@ enum Found {
 }
 
 impl MoveDirectoryAside {
-    fn place(&self) -> Place<'_> {
-        Place { node: &self.node, address: self.address }
+    fn place<'a>(&'a self, directory: &'a DatabaseDirectory) -> Place<'a> {
+        Place { node: &self.node, address: self.address, namespace: &self.namespace, directory }
     }
 
-    fn target(&self) -> String {
-        format!("{NAME_THERE}.windlass-{}", self.marker)
+    /// The new name or path.
+    fn target(&self, old: impl Display) -> String {
+        format!("{old}.windlass-{}", self.marker)
     }
 
     /// The marker becomes part of a path.
@@ -91,48 +102,53 @@ impl MoveDirectoryAside {
 
     /// Whether the host has no part in ovn-central: no vote in either database, and no pod.
     async fn is_free(&self, cx: &ActivityContext<Cluster>) -> Result<(), ActivityError> {
-        let central = permitted(cx, Act::MoveDirectory { address: self.address }).await?;
+        let central = permitted(cx, &self.namespace, Act::MoveDirectory { address: self.address }).await?.central;
         let here = |pod: &&CentralPod| pod.node.as_ref() == Some(&self.node) || pod.address == Some(self.address);
         let Some(pod) = central.pods.iter().find(here) else { return Ok(()) };
         let message = format!(
-            "pod {} of ovn-central is on {} and may use {DIRECTORY}; wait until it is gone, then retry",
+            "pod {} of ovn-central is on {} and may use its databases; wait until it is gone, then retry",
             pod.name, self.node
         );
         Err(ActivityError::transient("central-pod-there", message))
     }
 
-    async fn moved(&self, cx: &ActivityContext<Cluster>, host: &Host<'_>) -> Result<DirectoryMoved, ActivityError> {
-        host.open(self.place()).await?;
-        let to = Some(format!("{PARENT}/{}", self.target()));
-        match self.judge(&host.names("").await?) {
+    async fn moved(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        host: &Host<'_>,
+        directory: &DatabaseDirectory,
+    ) -> Result<DirectoryMoved, ActivityError> {
+        host.open(self.place(directory)).await?;
+        let to = Some(self.target(directory));
+        match self.judge(directory.name(), &host.names("").await?) {
             Found::Nothing => return Ok(DirectoryMoved { to: None, already: false }),
             Found::Moved => return Ok(DirectoryMoved { to, already: true }),
             Found::Both => {
                 let message = format!(
-                    "{DIRECTORY} and {PARENT}/{} both exist on {}: something was created there after the move; find out which \
+                    "{directory} and {} both exist on {}: something was created there after the move; find out which \
                      is which, move one away by hand, then retry",
-                    self.target(),
+                    self.target(directory),
                     self.node
                 );
                 return Err(ActivityError::permanent("both-there", message));
             }
             Found::ToMove => {}
         }
-        self.is_its_own(host).await?;
+        self.is_its_own(host, directory).await?;
         self.is_free(cx).await?;
-        let (from, target) = (host.path(NAME_THERE), host.path(&self.target()));
+        let (from, target) = (host.path(directory.name()), host.path(&self.target(directory.name())));
         let ended = host.command(&["mv", "-T", "-n", &from, &target], Purpose::Act).await?;
         // An `mv` that was not allowed to replace anything may say that all went well.
-        if self.judge(&host.names("").await?) == Found::Moved {
+        if self.judge(directory.name(), &host.names("").await?) == Found::Moved {
             return Ok(DirectoryMoved { to, already: false });
         }
         let message = format!("{from} was not moved: mv ended with {}: {}; fix that, then retry", ended.code, ended.in_words());
         Err(ActivityError::transient("not-moved", message))
     }
 
-    fn judge(&self, names: &[String]) -> Found {
+    fn judge(&self, name: &str, names: &[String]) -> Found {
         let has = |wanted: &str| names.iter().any(|name| name == wanted);
-        match (has(NAME_THERE), has(&self.target())) {
+        match (has(name), has(&self.target(name))) {
             (false, false) => Found::Nothing,
             (true, false) => Found::ToMove,
             (false, true) => Found::Moved,
@@ -141,11 +157,21 @@ impl MoveDirectoryAside {
     }
 
     /// Whether the databases were made for this host: those of another one on it are a sign that it is the wrong one.
-    async fn is_its_own(&self, host: &Host<'_>) -> Result<(), ActivityError> {
-        let owners = host.owners(&host.names(NAME_THERE).await?).await?;
+    async fn is_its_own(&self, host: &Host<'_>, directory: &DatabaseDirectory) -> Result<(), ActivityError> {
+        let names = host.names(directory.name()).await?;
+        // A configured directory may be shared with other software, whose files must stay.
+        if let Some(other) = names.iter().find(|name| directory.name() != "ovn" && !name.contains("ovn")) {
+            let message = format!(
+                "{directory} on {} also holds {other}, which is not OVN's, so it was not moved; move ovnnb_db.* and ovnsb_db.* away \
+                 by hand, then `windlass skip` this step",
+                self.node
+            );
+            return Err(ActivityError::transient("shared-directory", message));
+        }
+        let owners = host.owners(directory.name(), &names).await?;
         let foreign = owners.iter().find(|owner| address_of(owner).is_some_and(|address| address != self.address));
         let Some(owner) = foreign else { return Ok(()) };
-        Err(self.place().wrong(&format!("the databases in {DIRECTORY} there belong to {owner}")))
+        Err(self.place(directory).wrong(&format!("the databases in {directory} there belong to {owner}")))
     }
 }
 
@@ -164,11 +190,17 @@ mod tests {
     #[test]
     fn what_lies_side_by_side_says_what_is_to_be_done() {
         let access = HostAccess::Ssh { user: "root".to_owned() };
-        let aside =
-            MoveDirectoryAside { node: "a".into(), address: "10.0.0.1".parse().unwrap(), access, marker: "r-1".to_owned() };
+        let aside = MoveDirectoryAside {
+            node: "a".into(),
+            address: "10.0.0.1".parse().unwrap(),
+            access,
+            marker: "r-1".to_owned(),
+            namespace: OvnNamespace::default(),
+            directory: None,
+        };
         let check = |names: &[&str], expect: Found| {
             let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-            assert_eq!(aside.judge(&names), expect, "{names:?}");
+            assert_eq!(aside.judge("ovn", &names), expect, "{names:?}");
         };
         check(&[], Found::Nothing);
         check(&["ovn"], Found::ToMove);
@@ -182,7 +214,14 @@ mod tests {
         let check = |marker: &str, expect: bool| {
             let access = HostAccess::Ssh { user: "root".to_owned() };
             let address = "10.0.0.1".parse().unwrap();
-            let aside = MoveDirectoryAside { node: "a".into(), address, access, marker: marker.to_owned() };
+            let aside = MoveDirectoryAside {
+                node: "a".into(),
+                address,
+                access,
+                marker: marker.to_owned(),
+                namespace: OvnNamespace::default(),
+                directory: None,
+            };
             assert_eq!(aside.check_marker().is_ok(), expect, "{marker:?}");
         };
         check("0198c0de-0000-7000-8000-000000000001", true);

@@ -6,11 +6,11 @@ use windlass_engine::{ActivityContext, ActivityError};
 
 use super::pod::HostPod;
 use super::ssh;
-use super::{HostAccess, NAME, PARENT};
+use super::{DatabaseDirectory, HostAccess};
 use crate::cluster::Cluster;
 use crate::exec::{Ended, Purpose};
 use crate::ids::NodeName;
-use crate::ovn::Database;
+use crate::ovn::{Database, OvnNamespace};
 use crate::ssh::Ssh;
 use crate::views::Node;
 
@@ -19,12 +19,14 @@ use crate::views::Node;
 pub(super) struct Place<'a> {
     pub(super) node: &'a NodeName,
     pub(super) address: IpAddr,
+    pub(super) namespace: &'a OvnNamespace,
+    pub(super) directory: &'a DatabaseDirectory,
 }
 
 /// A node's disk.
 pub(super) enum Host<'a> {
     Pod(HostPod<'a>),
-    Ssh(Ssh<'a>),
+    Ssh(Ssh<'a>, &'a DatabaseDirectory),
 }
 
 impl<'a> Host<'a> {
@@ -32,7 +34,7 @@ impl<'a> Host<'a> {
     pub(super) fn new(cx: &'a ActivityContext<Cluster>, place: Place<'a>, access: &'a HostAccess) -> Result<Self, ActivityError> {
         Ok(match access {
             HostAccess::Pod { image } => Self::Pod(HostPod::new(cx, place, image)),
-            HostAccess::Ssh { user } => Self::Ssh(Ssh::new(cx.world(), place.address, user)?),
+            HostAccess::Ssh { user } => Self::Ssh(Ssh::new(cx.world(), place.address, user)?, place.directory),
         })
     }
 
@@ -40,7 +42,7 @@ impl<'a> Host<'a> {
     pub(super) async fn open(&self, place: Place<'_>) -> Result<(), ActivityError> {
         match self {
             Self::Pod(pod) => pod.open().await,
-            Self::Ssh(ssh) => ssh::check(ssh, place).await,
+            Self::Ssh(ssh, _) => ssh::check(ssh, place).await,
         }
     }
 
@@ -48,7 +50,7 @@ impl<'a> Host<'a> {
     pub(super) async fn close<T>(self, outcome: Result<T, ActivityError>) -> Result<T, ActivityError> {
         match self {
             Self::Pod(pod) => pod.close(outcome).await,
-            Self::Ssh(_) => outcome,
+            Self::Ssh(..) => outcome,
         }
     }
 
@@ -56,37 +58,37 @@ impl<'a> Host<'a> {
     pub(super) async fn command(&self, words: &[&str], purpose: Purpose) -> Result<Ended, ActivityError> {
         match self {
             Self::Pod(pod) => pod.command(words, purpose).await,
-            Self::Ssh(ssh) => ssh.command(words, purpose).await,
+            Self::Ssh(ssh, _) => ssh.command(words, purpose).await,
         }
     }
 
-    /// A path in [`PARENT`] as it is called there.
+    /// A path in the parent directory as it is called there.
     pub(super) fn path(&self, name: &str) -> String {
         let parent = match self {
             Self::Pod(_) => HostPod::MOUNTED,
-            Self::Ssh(_) => PARENT,
+            Self::Ssh(_, directory) => directory.parent(),
         };
         if name.is_empty() { parent.to_owned() } else { format!("{parent}/{name}") }
     }
 
-    /// The names in a directory in [`PARENT`], which itself may be missing.
+    /// The names in a directory in the parent directory, which itself may be missing.
     pub(super) async fn names(&self, directory: &str) -> Result<Vec<String>, ActivityError> {
         let path = self.path(directory);
         let listed = self.command(&["ls", "-1A", &path], Purpose::Look).await?;
         if listed.code == 0 {
             return Ok(String::from_utf8_lossy(&listed.stdout).lines().map(str::to_owned).collect());
         }
-        if matches!(self, Self::Ssh(_)) && self.command(&["test", "-e", &path], Purpose::Look).await?.code == 1 {
+        if matches!(self, Self::Ssh(..)) && self.command(&["test", "-e", &path], Purpose::Look).await?.code == 1 {
             return Ok(Vec::new());
         }
         Err(ActivityError::transient("not-listed", format!("{path} can't be listed: {}", listed.in_words())))
     }
 
     /// The raft addresses that the database files in the directory were made for, as far as they tell.
-    pub(super) async fn owners(&self, names: &[String]) -> Result<Vec<String>, ActivityError> {
+    pub(super) async fn owners(&self, directory: &str, names: &[String]) -> Result<Vec<String>, ActivityError> {
         let mut owners = Vec::new();
         for database in Database::BOTH.into_iter().filter(|database| names.iter().any(|name| name == database.file())) {
-            let file = self.path(&format!("{NAME}/{}", database.file()));
+            let file = self.path(&format!("{directory}/{}", database.file()));
             let told = self.command(&["ovsdb-tool", "db-local-address", &file], Purpose::Look).await?;
             if told.code == 0 {
                 owners.push(String::from_utf8_lossy(&told.stdout).trim().to_owned());

@@ -4,9 +4,10 @@ use serde::{Deserialize, Serialize};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::host::{Host, Place};
-use super::{DIRECTORY, HostAccess, NAME as NAME_THERE};
+use super::{DatabaseDirectory, HostAccess};
 use crate::cluster::Cluster;
 use crate::ids::NodeName;
+use crate::ovn::OvnNamespace;
 
 /// Lists what a database of an earlier membership left on a node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -17,6 +18,12 @@ pub struct LookAtDirectory {
     pub address: IpAddr,
     /// How its disk is reached.
     pub access: HostAccess,
+    /// The namespace of Kube-OVN.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub namespace: OvnNamespace,
+    /// The directory as planned, if the run recorded it. The Deployment decides.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub directory: Option<DatabaseDirectory>,
 }
 
 /// What lies in a directory.
@@ -36,11 +43,13 @@ impl Activity for LookAtDirectory {
     type Output = DirectoryFound;
 
     fn summary(&self) -> String {
-        format!("check {DIRECTORY} on {}", self.node)
+        let directory = self.directory.clone().unwrap_or_default();
+        format!("check {directory} on {}", self.node)
     }
 
     fn requests(&self) -> Vec<String> {
-        self.access.requests(&self.node, self.address, &[])
+        let directory = self.directory.clone().unwrap_or_default();
+        self.access.requests(self.place(&directory), &[])
     }
 
     fn assumed(&self) -> Option<DirectoryFound> {
@@ -48,7 +57,8 @@ impl Activity for LookAtDirectory {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<DirectoryFound, ActivityError> {
-        let place = Place { node: &self.node, address: self.address };
+        let directory = DatabaseDirectory::read(cx.world(), &self.namespace, self.directory.as_ref()).await?;
+        let place = self.place(&directory);
         place.check(cx.world(), &self.access).await?;
         let host = Host::new(&cx, place, &self.access)?;
         let found = found(&host, place).await;
@@ -56,15 +66,21 @@ impl Activity for LookAtDirectory {
     }
 }
 
+impl LookAtDirectory {
+    fn place<'a>(&'a self, directory: &'a DatabaseDirectory) -> Place<'a> {
+        Place { node: &self.node, address: self.address, namespace: &self.namespace, directory }
+    }
+}
+
 async fn found(host: &Host<'_>, place: Place<'_>) -> Result<DirectoryFound, ActivityError> {
     host.open(place).await?;
-    if !host.names("").await?.iter().any(|name| name == NAME_THERE) {
+    if !host.names("").await?.iter().any(|name| name == place.directory.name()) {
         return Ok(DirectoryFound { stale: Vec::new(), belongs_to: Vec::new() });
     }
-    let mut stale = host.names(NAME_THERE).await?;
+    let mut stale = host.names(place.directory.name()).await?;
     stale.retain(|name| is_stale(name));
     stale.sort();
-    let belongs_to = host.owners(&stale).await?;
+    let belongs_to = host.owners(place.directory.name(), &stale).await?;
     Ok(DirectoryFound { stale, belongs_to })
 }
 

@@ -7,12 +7,10 @@ use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 use windlass_engine::{ActivityContext, ActivityError};
 
-use super::PARENT;
 use super::host::Place;
 use crate::cluster::Cluster;
 use crate::error::CallError;
 use crate::exec::{Ended, Exec, Purpose};
-use crate::ovn::NAMESPACE;
 use crate::ovn::hex;
 use crate::ovn::rollout::troubles;
 use crate::views::{Pod, View as _};
@@ -47,7 +45,7 @@ pub(super) struct HostPod<'a> {
 }
 
 impl<'a> HostPod<'a> {
-    /// [`PARENT`] as the pod has it.
+    /// Where the pod mounts the parent of the databases' directory.
     pub(super) const MOUNTED: &'static str = "/host/origin";
 
     pub(super) fn new(cx: &'a ActivityContext<Cluster>, place: Place<'a>, image: &'a str) -> Self {
@@ -65,7 +63,7 @@ impl<'a> HostPod<'a> {
             self.delete(&left).await?;
             self.await_gone().await?;
         }
-        self.cx.world().create::<Pod>(Some(NAMESPACE), &self.manifest()).await?;
+        self.cx.world().create::<Pod>(Some(self.place.namespace.as_str()), &self.manifest()).await?;
         let pod = self.await_running().await?;
         let host = pod.status.host_ip.as_deref().unwrap_or("no address");
         if host.parse::<IpAddr>().ok() != Some(self.place.address) {
@@ -84,7 +82,7 @@ impl<'a> HostPod<'a> {
     }
 
     pub(super) async fn command(&self, words: &[&str], purpose: Purpose) -> Result<Ended, ActivityError> {
-        let (namespace, container) = (NAMESPACE, CONTAINER);
+        let (namespace, container) = (self.place.namespace.as_str(), CONTAINER);
         let (limit, most_bytes) = (COMMAND_LIMIT, MOST_BYTES);
         let exec = Exec { namespace, pod: &self.name, container, words, purpose, limit, most_bytes };
         Ok(self.cx.world().exec(&exec).await?)
@@ -92,12 +90,13 @@ impl<'a> HostPod<'a> {
 
     /// The pod of that name, which must be this step's.
     async fn find(&self) -> Result<Option<Pod>, ActivityError> {
-        let found: Option<Pod> = self.cx.world().get(Some(NAMESPACE), &self.name).await?;
+        let namespace = self.place.namespace;
+        let found: Option<Pod> = self.cx.world().get(Some(self.place.namespace.as_str()), &self.name).await?;
         let (run, step) = self.owner();
         match found {
             Some(pod) if pod.annotation(RUN) != Some(run.as_str()) || pod.annotation(STEP) != Some(step.as_str()) => {
                 let message = format!(
-                    "pod {} in {NAMESPACE} was not created by this step; find out whose it is, delete it, then retry",
+                    "pod {} in {namespace} was not created by this step; find out whose it is, delete it, then retry",
                     self.name
                 );
                 Err(ActivityError::permanent("foreign-pod", message))
@@ -107,6 +106,7 @@ impl<'a> HostPod<'a> {
     }
 
     async fn sweep(&self) -> Result<(), ActivityError> {
+        let namespace = self.place.namespace;
         let mut tried = 1;
         loop {
             let swept = match self.find().await {
@@ -118,7 +118,7 @@ impl<'a> HostPod<'a> {
                 Ok(()) => return Ok(()),
                 Err(_) if tried < DELETIONS => tried += 1,
                 Err(error) => {
-                    let message = format!("pod {} in {NAMESPACE} could not be deleted: {error}; a retry deletes it", self.name);
+                    let message = format!("pod {} in {namespace} could not be deleted: {error}; a retry deletes it", self.name);
                     return Err(ActivityError { message, ..error });
                 }
             }
@@ -130,17 +130,18 @@ impl<'a> HostPod<'a> {
         if pod.metadata.deletion_timestamp.is_some() {
             return Ok(());
         }
-        match self.cx.world().delete::<Pod>(Some(NAMESPACE), pod.name(), pod.uid_text()).await {
+        match self.cx.world().delete::<Pod>(Some(self.place.namespace.as_str()), pod.name(), pod.uid_text()).await {
             Err(error) if error.is_not_found() || error.is_precondition() => Ok(()),
             outcome => outcome,
         }
     }
 
     async fn await_gone(&self) -> Result<(), ActivityError> {
+        let namespace = self.place.namespace;
         let until = self.cx.now().plus(END_LIMIT);
         while self.find().await?.is_some() {
             if self.cx.now() >= until {
-                let message = format!("pod {} in {NAMESPACE} is not gone yet; is {} up?", self.name, self.place.node);
+                let message = format!("pod {} in {namespace} is not gone yet; is {} up?", self.name, self.place.node);
                 return Err(ActivityError::transient("host-pod-left", message));
             }
             self.cx.sleep(BETWEEN_LOOKS).await;
@@ -182,7 +183,7 @@ impl<'a> HostPod<'a> {
         json!({
             "apiVersion": "v1", "kind": "Pod",
             "metadata": {
-                "name": self.name, "namespace": NAMESPACE, "labels": {OURS.0: OURS.1},
+                "name": self.name, "namespace": self.place.namespace, "labels": {OURS.0: OURS.1},
                 "annotations": {RUN: run, STEP: step},
             },
             "spec": {
@@ -198,7 +199,7 @@ impl<'a> HostPod<'a> {
                         "capabilities": {"drop": ["ALL"], "add": ["DAC_OVERRIDE"]}, "seLinuxOptions": {"type": "spc_t"},
                     },
                 }],
-                "volumes": [{"name": "origin", "hostPath": {"path": PARENT, "type": "DirectoryOrCreate"}}],
+                "volumes": [{"name": "origin", "hostPath": {"path": self.place.directory.parent(), "type": "DirectoryOrCreate"}}],
             },
         })
     }

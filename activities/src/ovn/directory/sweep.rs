@@ -6,7 +6,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::pod::{OURS, RUN};
 use crate::cluster::{Cluster, Query};
-use crate::ovn::NAMESPACE;
+use crate::ovn::OvnNamespace;
 use crate::views::{Pod, View as _};
 
 /// A request that was on its way when its attempt was broken off arrives within seconds.
@@ -18,7 +18,11 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 /// Deletes the pods that reached disks for this run, if one was left: an attempt that is broken off can't do it itself.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct SweepHostPods {}
+pub struct SweepHostPods {
+    /// The namespace of Kube-OVN.
+    #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
+    pub namespace: OvnNamespace,
+}
 
 /// That no pod of the run is left.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -38,7 +42,7 @@ impl Activity for SweepHostPods {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("DELETE {}/windlass-host-… with its uid, if one is left", Pod::url_path(&(), Some(NAMESPACE)))]
+        vec![format!("DELETE {}/windlass-host-… with its uid, if one is left", Pod::url_path(&(), Some(self.namespace.as_str())))]
     }
 
     fn assumed(&self) -> Option<HostPodsSwept> {
@@ -47,14 +51,17 @@ impl Activity for SweepHostPods {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<HostPodsSwept, ActivityError> {
         let (run, until) = (cx.attempt().run.to_string(), cx.now().plus(LIMIT));
-        let query =
-            Query { namespace: Some(NAMESPACE.to_owned()), labels: Some(format!("{}={}", OURS.0, OURS.1)), ..Query::default() };
+        let query = Query {
+            namespace: Some(self.namespace.to_string()),
+            labels: Some(format!("{}={}", OURS.0, OURS.1)),
+            ..Query::default()
+        };
         let (mut deleted, mut clear) = (Vec::new(), 0);
         loop {
             let mut pods: Vec<Pod> = cx.world().list(&query).await?;
             pods.retain(|pod| pod.annotation(RUN) == Some(run.as_str()));
             for pod in pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
-                match cx.world().delete::<Pod>(Some(NAMESPACE), pod.name(), pod.uid_text()).await {
+                match cx.world().delete::<Pod>(Some(self.namespace.as_str()), pod.name(), pod.uid_text()).await {
                     Ok(()) => deleted.push(pod.name().to_owned()),
                     Err(error) if error.is_not_found() || error.is_precondition() => {}
                     Err(error) => return Err(error.into()),
@@ -77,6 +84,6 @@ fn still_there(cx: &ActivityContext<Cluster>, pods: &[Pod], until: Timestamp) ->
         cx.progress(format!("pod {} on {node} is terminating", pod.name()));
         return Ok(());
     }
-    let message = format!("pod {} in {NAMESPACE} is not gone yet; is {node} up?", pod.name());
+    let message = format!("pod {} in {} is not gone yet; is {node} up?", pod.name(), pod.namespace_name());
     Err(ActivityError::transient("host-pod-left", message))
 }

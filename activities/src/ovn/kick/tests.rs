@@ -13,6 +13,8 @@ fn kick(member: u8, of: u8) -> KickServer {
         id: Some(id(member)),
         short: short(member),
         voters: (1..=of).map(address).collect(),
+        namespace: OvnNamespace::default(),
+        placement: Placement::default(),
     }
 }
 

@@ -3,7 +3,12 @@ use super::super::raft::Said;
 use super::*;
 
 fn wait(members: u8) -> AwaitMembers {
-    AwaitMembers { database: Database::Northbound, cluster: CLUSTER, members: (1..=members).map(address).collect() }
+    AwaitMembers {
+        database: Database::Northbound,
+        cluster: CLUSTER,
+        members: (1..=members).map(address).collect(),
+        namespace: OvnNamespace::default(),
+    }
 }
 
 fn at(seconds: i64) -> Timestamp {

@@ -2,7 +2,7 @@ use serde_json::json;
 
 use super::super::super::fixtures::{Is, address, answers, pod};
 use super::super::super::look::version_of;
-use super::super::super::{CentralNode, CentralPod};
+use super::super::super::{CentralNode, CentralPod, OvnNamespace};
 use super::*;
 
 const WHOLE: [Is; 3] = [Is::Leading, Is::Following, Is::Following];
@@ -40,7 +40,13 @@ fn scene(states: &[Is]) -> Look {
             .collect(),
         databases: Database::BOTH.map(raft).to_vec(),
     };
-    Look { central, nodes: (1..=members + 1).map(|member| node(member, member <= members)).collect() }
+    let deployment = json!({"spec": {"template": {"spec": {"nodeSelector": {"kube-ovn/role": "master"}}}}});
+    let (namespace, deployment) = (OvnNamespace::default(), serde_json::from_value(deployment).unwrap());
+    Look { central, namespace, deployment, nodes: (1..=members + 1).map(|member| node(member, member <= members)).collect() }
+}
+
+fn judge(check: &CheckCentral, look: &Look) -> CentralReport {
+    super::judge(check, look, &DatabaseDirectory::default())
 }
 
 fn node(member: u8, labelled: bool) -> Node {

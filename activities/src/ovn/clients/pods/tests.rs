@@ -6,6 +6,7 @@ use windlass_engine::FailureKind;
 
 use super::super::tests::{SETS, client, ips, put, workload};
 use super::*;
+use crate::ovn::NAMESPACE;
 use crate::ovn::clients::AwaitClient;
 use crate::testing::{Fault, NODES, Server, attempt};
 

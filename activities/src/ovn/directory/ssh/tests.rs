@@ -3,6 +3,8 @@ use windlass_engine::FailureKind;
 use super::*;
 use crate::command::tests::script;
 use crate::ids::NodeName;
+use crate::ovn::OvnNamespace;
+use crate::ovn::directory::DatabaseDirectory;
 use crate::ovn::directory::HostAccess;
 use crate::testing::Server;
 
@@ -13,7 +15,11 @@ async fn opened(body: &str, address: &str, user: &str) -> Result<(), ActivityErr
     let program = script(folder.path(), "ssh", &format!("for last; do :; done\n{body}"));
     let cluster = Server::healthy().cluster_by_ssh(program).await;
     let (node, address) = (NodeName::new("node-b"), address.parse().unwrap());
-    check(&Ssh::new(&cluster, address, user)?, Place { node: &node, address }).await
+    check(
+        &Ssh::new(&cluster, address, user)?,
+        Place { node: &node, address, namespace: &OvnNamespace::default(), directory: &DatabaseDirectory::default() },
+    )
+    .await
 }
 
 /// Seen to fail with: the host's own addresses not compared.
@@ -36,6 +42,8 @@ async fn a_host_that_is_not_the_one_that_is_meant_is_refused() {
 #[test]
 fn a_plan_shows_what_is_done_over_ssh() {
     let access = HostAccess::Ssh { user: "root".to_owned() };
-    let lines = access.requests(&"a".into(), "10.0.0.1".parse().unwrap(), &["mv", "-T", "-n", "x", "y"]);
+    let (namespace, directory) = (&OvnNamespace::default(), &DatabaseDirectory::default());
+    let place = Place { node: &"a".into(), address: "10.0.0.1".parse().unwrap(), namespace, directory };
+    let lines = access.requests(place, &["mv", "-T", "-n", "x", "y"]);
     assert_eq!(lines, ["ssh root@10.0.0.1 mv -T -n x y"]);
 }

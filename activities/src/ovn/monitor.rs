@@ -1,0 +1,78 @@
+//! kube-ovn-monitor reads the databases of its own node, so it must run on a member.
+
+use kube::Resource as _;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::OvnNamespace;
+use super::label::NodeLabel;
+use super::placement::{planned_switch, selects, switch_patch};
+use crate::cluster::{Cluster, Patch, Query};
+use crate::machine_health::changed_meanwhile;
+use crate::requests::patch_line;
+use crate::views::{Deployment, Node, Pod, View as _};
+
+const MONITOR: &str = "kube-ovn-monitor";
+
+/// Deletes the monitor's pods on nodes that are no longer eligible for them; Kubernetes leaves them there.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct MoveMonitor {
+    /// The namespace of Kube-OVN.
+    pub namespace: OvnNamespace,
+    /// The label that ovn-central was switched to. The monitor is switched too, and its rollout moves the pod.
+    pub switch_to: Option<NodeLabel>,
+}
+
+/// What was done to the monitor.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct MonitorMoved {
+    /// The pods that were deleted, by name.
+    pub deleted: Vec<String>,
+}
+
+impl Activity for MoveMonitor {
+    const NAME: ActivityName = ActivityName::new("move-ovn-monitor");
+    const EFFECT: Effect = Effect::Guarded;
+    type World = Cluster;
+    type Output = MonitorMoved;
+
+    fn summary(&self) -> String {
+        format!("keep {MONITOR} on a member's node")
+    }
+
+    fn requests(&self) -> Vec<String> {
+        let namespace = Some(self.namespace.as_str());
+        let patch = |label| patch_line::<Deployment>(namespace, MONITOR, &Patch::Json(json!(planned_switch(label))));
+        let delete = format!("DELETE {}/{MONITOR}-… with its uid, if its node has left", Pod::url_path(&(), namespace));
+        self.switch_to.iter().map(patch).chain([delete]).collect()
+    }
+
+    fn assumed(&self) -> Option<MonitorMoved> {
+        Some(MonitorMoved::default())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<MonitorMoved, ActivityError> {
+        let (cluster, namespace, mut moved) = (cx.world(), Some(self.namespace.as_str()), MonitorMoved::default());
+        let Some(Deployment { spec, .. }) = cluster.get(namespace, MONITOR).await? else { return Ok(moved) };
+        let switch = self.switch_to.as_ref().map(|label| switch_patch(&spec.template.spec, label)).unwrap_or_default();
+        if !switch.is_empty() {
+            cluster.patch::<Deployment>(namespace, MONITOR, &Patch::Json(switch.into())).await.map_err(changed_meanwhile)?;
+        }
+        let labels: Vec<String> = spec.selector.match_labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        let query = Query { namespace: namespace.map(str::to_owned), labels: Some(labels.join(",")), fields: None };
+        let mut pods: Vec<Pod> = cluster.list(&query).await?;
+        pods.retain(|pod| spec.selector.selects(pod.metadata.labels.as_ref()) && pod.metadata.deletion_timestamp.is_none());
+        let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
+        let is_stranded =
+            |pod: &&Pod| nodes.iter().any(|node| pod.spec.node_name.as_deref() == Some(node.name()) && !selects(&pod.spec, node));
+        for pod in pods.iter().filter(is_stranded) {
+            match cluster.delete::<Pod>(namespace, pod.name(), pod.uid_text()).await {
+                Ok(()) => moved.deleted.push(pod.name().to_owned()),
+                Err(error) if error.is_not_found() || error.is_precondition() => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(moved)
+    }
+}

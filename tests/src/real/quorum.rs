@@ -1,0 +1,34 @@
+//! Asks the servers themselves, throughout a run, whether a majority of each raft is up.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use windlass_activities::ovn::RaftStatus;
+use windlass_sim::kube_ovn::{Database, KubeOvn};
+
+const NODES: [&str; 4] = ["control-plane-0", "control-plane-1", "control-plane-2", super::JOINING];
+
+/// Does something, and returns with it each sample in which a database was below quorum. The databases take turns, so
+/// two intervals must be shorter than the restart of a pod.
+pub async fn watch_quorum<T>(kube_ovn: &KubeOvn, interval: Duration, doing: impl Future<Output = T>) -> (T, Vec<String>) {
+    let mut lapses = Vec::new();
+    let watch = async {
+        for database in Database::BOTH.into_iter().cycle() {
+            lapses.extend(lapse(kube_ovn, database).await);
+            tokio::time::sleep(interval).await;
+        }
+    };
+    let done = tokio::select! {
+        done = doing => done,
+        () = watch => unreachable!("the cycle has no end"),
+    };
+    (done, lapses)
+}
+
+async fn lapse(kube_ovn: &KubeOvn, database: Database) -> Option<String> {
+    let texts = join_all(NODES.map(|node| kube_ovn.status(node, database))).await;
+    let answers: Vec<RaftStatus> = texts.iter().flatten().filter_map(|text| RaftStatus::parse(text).ok()).collect();
+    let voters = answers.iter().max_by_key(|status| status.log.1).map(|newest| newest.servers.as_slice()).unwrap_or_default();
+    let up = voters.iter().filter(|voter| answers.iter().any(|status| status.address == voter.address)).count();
+    (up <= voters.len() / 2).then(|| format!("{database:?}: {up} of {} voters are up", voters.len()))
+}

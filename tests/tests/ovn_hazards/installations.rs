@@ -1,0 +1,210 @@
+//! Kube-OVN as the charts and the install script set it up: other selectors, namespaces and directories.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use windlass_activities::ovn::central::SetCentralMembers;
+use windlass_engine::RunEnd;
+use windlass_sim::kube_ovn::{Installer, KubeOvn, KubeOvnShape, Selection};
+use windlass_sim::store::Preconditions;
+use windlass_sim::store::resources::{DEPLOYMENTS, NODES};
+use windlass_sim::{ClusterShape, Scenario, Sim};
+use windlass_tests::real::watch_quorum;
+use windlass_tests::scene::Scene;
+use windlass_tests::{Ending, Stage};
+
+const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
+const ROLE: &str = "kube-ovn/role=master";
+const SWITCH: &str = "switch-node-label";
+const KICK: &str = "kick-control-plane-2";
+const REPLACE: &str = "ovn-central-replace";
+
+fn selected_by(label: &str, selection: Selection) -> KubeOvnShape {
+    KubeOvnShape { label: label.to_owned(), selection: Some(selection), monitor_member: 2, ..KubeOvnShape::default() }
+}
+
+async fn cluster(workflow: &'static str, kube_ovn: KubeOvnShape) -> Stage {
+    let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() }.with_nodes("3+2").expect("a shape");
+    let stage = Stage::new(workflow, shape, Scenario::calm());
+    settle().await;
+    stage
+}
+
+async fn settle() {
+    tokio::time::sleep(Duration::from_secs(600)).await;
+}
+
+fn ovn(stage: &Stage) -> &KubeOvn {
+    stage.sim.kube_ovn().expect("a Kube-OVN cluster")
+}
+
+fn exchange(add_first: bool) -> Value {
+    json!({"node": "control-plane-2", "with": "worker-0", "add_first": add_first})
+}
+
+async fn start(stage: &Stage, input: &Value, gates: &[&str]) {
+    let gates: Vec<String> = gates.iter().map(|gate| (*gate).to_owned()).collect();
+    stage.start(input, &gates, None, None).await.expect("the stage works");
+}
+
+/// The output of a run that left everything healthy, the monitor on a member included.
+async fn completed(stage: &Stage) -> String {
+    assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
+    settle().await;
+    assert_eq!(ovn(stage).violations().await, Vec::<String>::new());
+    assert_eq!(ovn(stage).eligible_nodes(), ovn(stage).central_nodes());
+    let Some(RunEnd::Completed(output)) = stage.state().and_then(|state| state.ended) else { unreachable!("it completed") };
+    output.to_value().to_string()
+}
+
+async fn set_in_template(sim: &Sim, field: &str, value: Value) {
+    let set = |object: &mut Value| object["spec"]["template"]["spec"][field] = value;
+    sim.store().modify(&DEPLOYMENTS, Some("kube-system"), "ovn-central", set).expect("the Deployment");
+    settle().await;
+}
+
+fn label(stage: &Stage, node: &str, key: &str, value: &str) {
+    stage.sim.store().modify(&NODES, None, node, |node| node["metadata"]["labels"][key] = json!(value)).expect("the node");
+}
+
+/// upstream: central-node-selection
+#[tokio::test(start_paused = true)]
+async fn members_are_exchanged_without_touching_other_labels() {
+    for (label, selection) in [
+        (ROLE, Selection::Affinity),
+        ("kube-ovn/db", Selection::Affinity),
+        (CONTROL_PLANE, Selection::Selector),
+        ("example.com/ovn=db", Selection::Both),
+    ] {
+        for add_first in [false, true] {
+            let stage = cluster(REPLACE, selected_by(label, selection)).await;
+            let other_labels = || {
+                ["control-plane-2", "worker-0"].map(|node| {
+                    let mut labels = stage.sim.store().get(&NODES, None, node).expect("the node")["metadata"]["labels"].clone();
+                    labels.as_object_mut().expect("labels").retain(|key, _| !key.starts_with("kube-ovn/"));
+                    labels
+                })
+            };
+            let before = other_labels();
+            let gates: &[&str] = if label.starts_with("kube-ovn/") { &[KICK] } else { &[SWITCH, KICK] };
+            let ((), lapses) =
+                watch_quorum(ovn(&stage), Duration::from_secs(2), Box::pin(start(&stage, &exchange(add_first), gates))).await;
+            completed(&stage).await;
+            assert_eq!(other_labels(), before, "{label}");
+            // Only the vendor's order restarts a raft of two.
+            assert_eq!(lapses.is_empty(), add_first, "{label}: {lapses:?}");
+            assert!(lapses.iter().all(|lapse| lapse.contains("1 of 2")), "{label}: {lapses:?}");
+        }
+    }
+}
+
+/// upstream: central-helm-values
+#[tokio::test(start_paused = true)]
+async fn a_switch_is_announced_and_approved_before_any_change() {
+    for (installer, value) in [(Installer::Chart, "MASTER_NODES_LABEL"), (Installer::ChartV2, "masterNodesLabels")] {
+        let stage = cluster(REPLACE, KubeOvnShape { installer, ..selected_by(CONTROL_PLANE, Selection::Affinity) }).await;
+        let warnings = stage.plan(&exchange(false)).await.expect("a plan").warnings.join("\n");
+        start(&stage, &exchange(false), &[KICK]).await;
+        assert_eq!((stage.ending(), stage.changes()), (Ending::AtGates(vec![SWITCH.to_owned()]), Vec::new()));
+        for text in [warnings, stage.question(SWITCH)] {
+            assert!([CONTROL_PLANE, value, "172.18.0.3,172.18.0.4,172.18.0.6"].iter().all(|part| text.contains(part)), "{text}");
+        }
+        stage.approve(SWITCH).await.expect("it goes on");
+        let output = completed(&stage).await;
+        assert!(output.contains(value) && output.contains("kubectl delete node control-plane-2"), "{output}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_selector_that_already_fits_is_kept() {
+    let stage = cluster("ovn-central-remove", selected_by(CONTROL_PLANE, Selection::Selector)).await;
+    stage.sim.store().delete(&NODES, None, "control-plane-2", &Preconditions::default()).expect("the node");
+    settle().await;
+    start(&stage, &json!({"node": "172.18.0.5"}), &["kick-172.18.0.5"]).await;
+    completed(&stage).await;
+    let stage = stage.next_run("ovn-central-add");
+    label(&stage, "worker-0", CONTROL_PLANE, "");
+    start(&stage, &json!({"node": "worker-0"}), &[]).await;
+    completed(&stage).await;
+    assert!(!stage.changes().iter().any(|change| change.contains("/nodes/") || change.contains("nodeSelector")));
+}
+
+/// Catches: the replacement of the deleted pod lands on a spare node and outlives a member's pod.
+#[tokio::test(start_paused = true)]
+async fn a_hung_member_is_replaced_where_spare_nodes_are_eligible() {
+    let stage = cluster(REPLACE, selected_by(CONTROL_PLANE, Selection::Selector)).await;
+    label(&stage, "worker-1", CONTROL_PLANE, "");
+    ovn(&stage).suspend("control-plane-2", true);
+    settle().await;
+    start(&stage, &exchange(false), &[SWITCH, KICK]).await;
+    completed(&stage).await;
+}
+
+/// upstream: central-directory
+#[tokio::test(start_paused = true)]
+async fn namespace_and_directory_are_those_of_the_deployment() {
+    let (namespace, version) = ("fabric".to_owned(), "1.11.0".to_owned());
+    let stage = cluster(REPLACE, KubeOvnShape { namespace, version, stale_files: true, ..KubeOvnShape::talos() }).await;
+    let mut input = exchange(false);
+    input["terms"] = json!({"move_stale": true});
+    let plan = format!("{:?}", stage.plan(&input).await.expect("a plan"));
+    assert!(!plan.contains("kube-system") && !plan.contains("/etc/origin"), "{plan}");
+    start(&stage, &input, &[KICK]).await;
+    assert_eq!(completed(&stage).await.matches("moved to /var/lib/ovn.windlass-").count(), 2);
+}
+
+/// upstream: monitor-reads-own-node
+/// upstream: controller-per-member
+#[tokio::test(start_paused = true)]
+async fn the_monitor_and_the_install_scripts_controller_follow_the_members() {
+    let stage = cluster(REPLACE, KubeOvnShape { installer: Installer::Script, ..selected_by(ROLE, Selection::Selector) }).await;
+    start(&stage, &exchange(false), &[KICK]).await;
+    completed(&stage).await;
+    let controller = stage.sim.store().get(&DEPLOYMENTS, Some("kube-system"), "kube-ovn-controller").expect("the controller");
+    assert_eq!(controller["status"]["readyReplicas"], 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_is_unreadable_or_would_misplace_a_pod_is_refused() {
+    let refused = async |stage: Stage, why: &str| {
+        start(&stage, &exchange(false), &[SWITCH, KICK]).await;
+        assert!(matches!(stage.ending(), Ending::Failed(said) if said.contains(why)), "{:?}", stage.ending());
+        assert_eq!(stage.changes(), Vec::<String>::new());
+    };
+    let terms = json!({"nodeSelectorTerms": [{"matchExpressions": [{"key": "rack", "operator": "Gt", "values": ["1"]}]}]});
+    for (field, value, why) in [
+        ("affinity", json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}), "operator Gt"),
+        ("volumes", json!([{"name": "host-config-ovn", "emptyDir": {}}]), "not a fixed hostPath"),
+    ] {
+        let stage = cluster(REPLACE, KubeOvnShape::default()).await;
+        set_in_template(&stage.sim, field, value).await;
+        refused(stage, why).await;
+    }
+    for (node, key, value, why) in [
+        ("worker-1", "kube-ovn/role", "master", "worker-1 would be eligible but not a member"),
+        ("worker-0", "kubernetes.io/os", "windows", "worker-0 would be a member but not eligible"),
+    ] {
+        let stage = cluster(REPLACE, selected_by(CONTROL_PLANE, Selection::Selector)).await;
+        label(&stage, node, key, value);
+        refused(stage, why).await;
+    }
+}
+
+/// Such a run has the same inputs as one of an earlier release.
+#[tokio::test(start_paused = true)]
+async fn a_run_that_relies_on_the_wrong_label_neither_kicks_nor_restarts() -> anyhow::Result<()> {
+    let stage = cluster(REPLACE, KubeOvnShape::default()).await;
+    start(&stage, &exchange(false), &[]).await;
+    set_in_template(&stage.sim, "nodeSelector", json!({CONTROL_PLANE: ""})).await;
+    stage.approve(KICK).await?;
+    assert!(stage.question("retry-kick-northbound-control-plane-2").contains("control-plane-2 would be eligible"));
+    assert!(ovn(&stage).kicks().is_empty());
+
+    let scene = Scene::begin("1.13.2").await?;
+    scene.take_out(&"control-plane-2".into()).await?;
+    scene.sim.store().modify(&NODES, None, "worker-0", |node| node["metadata"]["labels"]["kube-ovn/role"] = json!("master"))?;
+    let recorded = json!({"node_ips": ["172.18.0.3", "172.18.0.4"], "was": ["172.18.0.3", "172.18.0.4", "172.18.0.5"]});
+    let set: SetCentralMembers = serde_json::from_value(recorded)?;
+    assert_eq!(scene.attempt(1, &set).await.expect_err("a pod could land on the worker").code, "eligible-nodes");
+    Ok(())
+}

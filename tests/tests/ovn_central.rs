@@ -53,7 +53,7 @@ fn replace_leader_by_itself() -> Proof {
     proof("ovn-central-replace", json!({"node": "control-plane-0", "with": "control-plane-0"}))
 }
 
-/// The control plane's label selects the members, so the Deployment is switched to Kube-OVN's.
+/// The control plane's label selects the members, so the Deployment is switched to Kube-OVN's. It has every step of [`replace`].
 fn replace_with_switch() -> Proof {
     let mut proof = replace();
     let label = "node-role.kubernetes.io/control-plane".to_owned();
@@ -112,7 +112,7 @@ async fn whole(stage: &Stage) {
 
 #[test]
 fn an_exchange_survives_a_crash_at_every_append() {
-    crash_at_every_append(&replace());
+    crash_at_every_append(&replace_with_switch());
 }
 
 #[test]
@@ -122,18 +122,18 @@ fn an_exchange_survives_a_crash_before_every_effect() {
 
 #[test]
 fn an_exchange_survives_the_repeat_of_every_activity() {
-    repeat_every_activity(&replace());
+    repeat_every_activity(&replace_with_switch());
     repeat_every_activity(&replace_on_delete());
 }
 
 #[test]
 fn an_exchange_survives_the_failure_of_every_activity() {
-    fail_every_activity(&replace(), owed_if_begun);
+    fail_every_activity(&replace_with_switch(), owed_if_begun);
 }
 
 #[test]
 fn an_exchange_survives_the_loss_of_every_reply() {
-    lose_every_reply(&replace());
+    lose_every_reply(&replace_with_switch());
     lose_every_reply(&replace_on_delete());
 }
 
@@ -150,15 +150,6 @@ fn a_leader_that_comes_back_empty_survives_a_crash_at_every_append() {
 #[test]
 fn pods_restarted_one_by_one_survive_a_crash_at_every_append() {
     crash_at_every_append(&replace_on_delete());
-}
-
-#[test]
-fn a_switch_of_the_selector_survives_crashes_repeats_failures_and_lost_replies() {
-    let proof = replace_with_switch();
-    crash_at_every_append(&proof);
-    repeat_every_activity(&proof);
-    fail_every_activity(&proof, owed_if_begun);
-    lose_every_reply(&proof);
 }
 
 /// From the first write to the last the change is on record as owed.

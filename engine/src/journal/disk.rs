@@ -1,5 +1,7 @@
 //! The journal on disk: the log, its store, and the worker's lock on both.
 
+mod prune;
+
 use std::collections::HashMap;
 use std::fmt;
 use std::fs;
@@ -20,10 +22,10 @@ use super::media::{FileSystem, Media};
 use super::scan::Scanner;
 use super::segment::{self, Position};
 use super::store::{Limits, Store};
-use super::{Journal, JournalError, LogTail, OperationalNote, RecoveryNote, RunHead, private, refuse_newer};
+use super::{Journal, JournalError, LogTail, OperationalNote, Pruned, RecoveryNote, RunHead, private, refuse_newer};
 use crate::event::{NewEvent, Record};
 use crate::ids::RunId;
-use crate::time::Clock;
+use crate::time::{Clock, Timestamp};
 
 /// A segment's size: large enough that the store is rarely needed to open, small enough to be scanned in milliseconds.
 const SEGMENT_BYTES: u64 = 64 << 20;
@@ -46,6 +48,7 @@ pub struct DiskJournal {
     log: Log,
     heads: Heads,
     store: Store,
+    limits: Limits,
     /// Who follows the log, once there is somebody.
     tail: Option<watch::Sender<Durable>>,
     cut: Option<RecoveryNote>,
@@ -120,6 +123,7 @@ impl DiskJournal {
         private::check(dir)?;
         create_directories(&log_dir, media.as_ref())?;
         let lock = WorkerLock::take(dir, clock.now())?;
+        prune::remove_staged(dir, media.as_ref())?;
         let id = JournalId::ensure(dir)?;
         let Opened { mut log, heads: tail, incarnation: last_recorded, cut } =
             Log::open(log_dir.clone(), Arc::clone(&media), segment_bytes)?;
@@ -134,6 +138,7 @@ impl DiskJournal {
             log,
             heads,
             store,
+            limits,
             tail: None,
             cut,
             recovery: std::sync::OnceLock::new(),
@@ -254,6 +259,10 @@ impl Journal for DiskJournal {
 
     fn recovery(&self) -> &[RecoveryNote] {
         self.recovery.get_or_init(|| self.cut.iter().chain(&self.store.report().notes).cloned().collect())
+    }
+
+    fn prune(&mut self, ended_before: Timestamp) -> Result<Pruned, JournalError> {
+        self.delete_ended(ended_before)
     }
 
     fn close(mut self: Box<Self>) -> Result<(), JournalError> {

@@ -1,5 +1,7 @@
 //! The log, open for writing. What it promises and why: docs/journal.md.
 
+mod rewrite;
+
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -170,7 +172,7 @@ impl Log {
         Ok((first..).zip(places))
     }
 
-    fn check_poison(&self) -> Result<(), JournalError> {
+    pub(crate) fn check_poison(&self) -> Result<(), JournalError> {
         match &self.poison {
             Some((kind, text)) => {
                 Err(JournalError::SyncFailed { path: self.dir.clone(), source: io::Error::new(*kind, text.clone()) })

@@ -5,6 +5,9 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::Path;
 
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::io::Errno;
+
 use super::private;
 
 /// Where the journal's files are written.
@@ -23,6 +26,21 @@ pub trait Media: Send + Sync + 'static {
 
     /// Makes the names in a directory durable.
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
+
+    /// Gives two directories each other's name in one step; by default on the machine's file system.
+    fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
+        renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE).map_err(|errno| match errno {
+            Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP => {
+                io::Error::new(io::ErrorKind::Unsupported, "this file system can't do that atomically")
+            }
+            other => other.into(),
+        })
+    }
+
+    /// Removes a directory and what is in it; by default on the machine's file system.
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        fs::remove_dir_all(path)
+    }
 }
 
 /// A file of the journal, open for writing.

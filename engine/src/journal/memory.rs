@@ -6,9 +6,11 @@ use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::{Journal, JournalError, OperationalNote, RecoveryNote, RunHead};
+use super::expiry::Expiry;
+use super::{Journal, JournalError, MAX_PAYLOAD_BYTES, OperationalNote, Pruned, RecoveryNote, RunHead};
 use crate::event::{NewEvent, Record};
 use crate::ids::RunId;
+use crate::time::Timestamp;
 
 /// As many as the disk journal keeps.
 const NOTES_PER_RUN: usize = 1_000;
@@ -23,6 +25,8 @@ pub struct MemoryJournal {
 #[derive(Debug, Default)]
 struct History {
     records: Vec<Record>,
+    /// Where each run's records are in `records`.
+    places: HashMap<RunId, Vec<usize>>,
     notes: HashMap<RunId, Vec<OperationalNote>>,
     opened: u64,
     appends: u64,
@@ -41,7 +45,11 @@ impl MemoryJournal {
     }
 
     fn holding(records: Vec<Record>) -> Self {
-        Self { history: Arc::new(Mutex::new(History { records, ..History::default() })), incarnation: 0 }.reopen()
+        let mut history = History::default();
+        for record in records {
+            history.push(record);
+        }
+        Self { history: Arc::new(Mutex::new(history)), incarnation: 0 }.reopen()
     }
 
     /// Another handle on the same history, as a worker's next start gets it; the crash point is lifted.
@@ -79,7 +87,23 @@ impl MemoryJournal {
 
 impl History {
     fn next_seq(&self, run: RunId) -> u64 {
-        self.records.iter().rfind(|record| record.run == run).map_or(1, |record| record.seq + 1)
+        self.of(run).next_back().map_or(1, |record| record.seq + 1)
+    }
+
+    fn of(&self, run: RunId) -> impl DoubleEndedIterator<Item = &Record> {
+        self.places.get(&run).into_iter().flatten().map(|place| &self.records[*place])
+    }
+
+    fn push(&mut self, record: Record) {
+        self.places.entry(record.run).or_default().push(self.records.len());
+        self.records.push(record);
+    }
+
+    fn check_crash_point(&self) -> Result<(), JournalError> {
+        if self.fail_at.is_some_and(|at| self.appends >= at) {
+            return Err(JournalError::SyncFailed { path: PathBuf::from("memory"), source: io::Error::other("the crash point") });
+        }
+        Ok(())
     }
 }
 
@@ -89,9 +113,7 @@ impl Journal for MemoryJournal {
         if events.is_empty() {
             return Ok(());
         }
-        if history.fail_at.is_some_and(|at| history.appends >= at) {
-            return Err(JournalError::SyncFailed { path: PathBuf::from("memory"), source: io::Error::other("the crash point") });
-        }
+        history.check_crash_point()?;
         let mut next = HashMap::new();
         for event in events {
             let place = next.entry(event.run).or_insert_with(|| history.next_seq(event.run));
@@ -100,9 +122,15 @@ impl Journal for MemoryJournal {
             }
             *place += 1;
         }
+        for new in events {
+            let bytes = self.stored_bytes(&new.event);
+            if bytes > MAX_PAYLOAD_BYTES {
+                return Err(JournalError::TooLarge { run: new.run, seq: new.seq, bytes, limit: MAX_PAYLOAD_BYTES });
+            }
+        }
         for NewEvent { run, seq, at, event } in events.iter().cloned() {
             let global = history.records.len() as u64 + 1;
-            history.records.push(Record { global, run, seq, at, event });
+            history.push(Record { global, run, seq, at, event });
         }
         history.appends += 1;
         Ok(())
@@ -124,7 +152,7 @@ impl Journal for MemoryJournal {
     }
 
     fn replay(&mut self, run: RunId, each: &mut dyn FnMut(Record) -> ControlFlow<()>) -> Result<(), JournalError> {
-        let records: Vec<Record> = self.lock().records.iter().filter(|record| record.run == run).cloned().collect();
+        let records: Vec<Record> = self.lock().of(run).cloned().collect();
         for record in records {
             if each(record).is_break() {
                 break;
@@ -151,6 +179,24 @@ impl Journal for MemoryJournal {
 
     fn recovery(&self) -> &[RecoveryNote] {
         &[]
+    }
+
+    fn prune(&mut self, ended_before: Timestamp) -> Result<Pruned, JournalError> {
+        let mut history = self.lock();
+        history.check_crash_point()?;
+        let mut expiry = Expiry::new(ended_before);
+        for Record { run, at, event, .. } in &history.records {
+            expiry.header(*run, *at, event.ends_run());
+            expiry.event(*run, event);
+        }
+        let (runs, before) = (expiry.runs(), history.records.len());
+        history.notes.retain(|run, _| !runs.contains(run));
+        history.places.clear();
+        let kept = std::mem::take(&mut history.records).into_iter().filter(|record| !runs.contains(&record.run));
+        for (global, record) in (1..).zip(kept) {
+            history.push(Record { global, ..record });
+        }
+        Ok(Pruned { runs: runs.len() as u64, events: (before - history.records.len()) as u64 })
     }
 
     fn close(self: Box<Self>) -> Result<(), JournalError> {

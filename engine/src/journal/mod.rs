@@ -1,7 +1,10 @@
 //! The journal: an append-only log that is the truth, and a sled store derived from it. Format: docs/journal.md.
 
+mod coded;
 mod disk;
+mod expiry;
 mod frame;
+mod generation;
 mod heads;
 mod identity;
 mod lock;
@@ -15,11 +18,13 @@ mod repair;
 mod salvage;
 mod scan;
 mod segment;
+mod size;
 mod store;
 mod tail;
 mod upcast;
 mod verify;
 
+pub use coded::{Codec, CodedJournal, Encryption};
 pub use disk::{DiskJournal, JournalOptions, ReplaySource};
 pub use frame::MAX_PAYLOAD_BYTES;
 pub(crate) use frame::{DecodeFailure, FrameHeader, RecordHash, event as decode_event};
@@ -33,6 +38,7 @@ pub use segment::Position;
 pub use tail::LogTail;
 pub use verify::{Damage, VerifyReport, verify};
 
+pub(crate) use coded::is_encoded;
 pub(crate) use lock::WorkerLock;
 pub(crate) use log::{Durable, Log};
 pub(crate) use scan::Scanner;
@@ -80,8 +86,42 @@ pub trait Journal: Send {
     /// The store is opened when it is first needed or the log grows. This needs it and waits, so ask when the runs are under way.
     fn recovery(&self) -> &[RecoveryNote];
 
+    /// How many bytes an event takes as this journal stores it; more than [`MAX_PAYLOAD_BYTES`] are refused.
+    fn stored_bytes(&self, event: &crate::Event) -> usize {
+        size::payload_bytes(event)
+    }
+
+    /// Deletes the runs that ended before a time, except those with temporary changes that were never reverted.
+    ///
+    /// [`DiskJournal`] rewrites its log for this, and refuses while a mirror or a [`LogTail`] follows it. After an error the
+    /// other runs are whole, and unless it is [`JournalError::SyncFailed`] the journal can be appended to.
+    ///
+    /// ```
+    /// use windlass_engine::journal::{Journal, MemoryJournal, Pruned};
+    /// use windlass_engine::{Event, Json, NewEvent, RunId, Timestamp};
+    ///
+    /// let mut journal = MemoryJournal::new();
+    /// let (run, event) = (RunId::from_bytes([1; 16]), Event::RunCompleted { output: Json::null() });
+    /// journal.append(&[NewEvent { run, seq: 1, at: Timestamp::from_micros(5), event }])?;
+    /// assert_eq!(journal.prune(Timestamp::from_micros(6))?, Pruned { runs: 1, events: 1 });
+    /// # Ok::<(), windlass_engine::journal::JournalError>(())
+    /// ```
+    fn prune(&mut self, ended_before: Timestamp) -> Result<Pruned, JournalError> {
+        let _ = ended_before;
+        Err(JournalError::io("pruning", Path::new("this journal"), std::io::ErrorKind::Unsupported.into()))
+    }
+
     /// Flushes what is derived and gives the lock back. Dropping the journal does the same, but can't tell.
     fn close(self: Box<Self>) -> Result<(), JournalError>;
+}
+
+/// What [`Journal::prune`] deleted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, serde::Serialize, serde::Deserialize)]
+pub struct Pruned {
+    /// How many runs.
+    pub runs: u64,
+    /// How many events these had.
+    pub events: u64,
 }
 
 /// Where a run stands, without its history.

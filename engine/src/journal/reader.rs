@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use super::generation::{Generation, undisturbed};
 use super::heads::Heads;
 use super::scan::Scanner;
 use super::segment::{self, Position};
@@ -13,6 +14,7 @@ use crate::ids::RunId;
 #[derive(Clone, Debug)]
 pub struct JournalReader {
     log_dir: PathBuf,
+    opened: Generation,
 }
 
 /// The runs that could be read, and what stopped the reading.
@@ -27,12 +29,16 @@ pub struct ReadableRuns {
 impl JournalReader {
     /// Opens a journal that exists; changes nothing in it.
     pub fn open(dir: &Path) -> Result<Self, JournalError> {
+        undisturbed(&dir.join("log"), || Self::open_once(dir))
+    }
+
+    fn open_once(dir: &Path) -> Result<Self, JournalError> {
         let log_dir = dir.join("log");
         if segment::list(&log_dir)?.is_empty() {
             return Err(JournalError::Missing { path: dir.to_owned() });
         }
         segment::refuse_newer(&log_dir)?;
-        Ok(Self { log_dir })
+        Ok(Self { opened: Generation::of(&log_dir), log_dir })
     }
 
     /// All records, oldest first.
@@ -42,12 +48,18 @@ impl JournalReader {
 
     /// Walks over the records as they stand in the log, from the first one on.
     pub(crate) fn scan(&self) -> Scanner {
-        Scanner::new(self.log_dir.clone(), Position::START)
+        Scanner::new(self.log_dir.clone(), Position::START).within(Generation::of(&self.log_dir))
     }
 
     /// The records from a place on that [`Records::position`] gave.
+    ///
+    /// A prune makes positions meaningless. This reader then answers with an error; one opened afterwards can't tell.
     pub fn records_from(&self, position: Position) -> Records {
-        Records { scan: Scanner::new(self.log_dir.clone(), position), run: None, failed: false }
+        let scan = match position {
+            Position::START => self.scan(),
+            later => Scanner::new(self.log_dir.clone(), later).within(self.opened.clone()),
+        };
+        Records { scan, run: None, failed: false }
     }
 
     /// The records of one run.
@@ -57,6 +69,10 @@ impl JournalReader {
 
     /// The runs up to the end, or up to the damage.
     pub fn runs(&self) -> ReadableRuns {
+        undisturbed(&self.log_dir, || self.runs_once())
+    }
+
+    fn runs_once(&self) -> ReadableRuns {
         let mut scan = Scanner::new(self.log_dir.clone(), Position::START);
         let mut heads = Heads::default();
         let damage = loop {
@@ -77,6 +93,7 @@ impl JournalReader {
 /// An iterator over records, in constant memory.
 ///
 /// `None` is the end for now: asked again, it gives what was appended meanwhile. After an error it is over for good.
+/// A prune or a repair ends it with [`JournalError::Io`] of the kind `Interrupted`: read again from the start.
 pub struct Records {
     scan: Scanner,
     run: Option<RunId>,

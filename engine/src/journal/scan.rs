@@ -7,6 +7,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use super::frame::{self, Checked, DecodeFailure, FRAME_HEADER_BYTES, FrameHeader, Glimpse, RecordHash};
+use super::generation::Generation;
 use super::salvage::Search;
 use super::segment::{self, HeaderProblem, Position, SEGMENT_HEADER_BYTES, SegmentHeader};
 use super::{JournalError, JournalFormat};
@@ -27,6 +28,7 @@ pub(crate) struct Scanner {
     unread: Range<usize>,
     limit: Option<Position>,
     chain: bool,
+    generation: Option<Generation>,
     expect: Expect,
     current: Option<Current>,
     torn: Option<Torn>,
@@ -75,6 +77,7 @@ impl Scanner {
             unread: 0..0,
             limit: None,
             chain: false,
+            generation: None,
             expect: if from == Position::START { Expect::start() } else { Expect::default() },
             current: None,
             torn: None,
@@ -98,8 +101,26 @@ impl Scanner {
         self
     }
 
+    /// Fails rather than read from another log than this one; for those who do not hold the lock.
+    pub(super) fn within(mut self, generation: Generation) -> Self {
+        self.generation = Some(generation);
+        self
+    }
+
     /// Goes to the next record. `false` at the end; asked again, it sees what was appended meanwhile.
     pub(crate) fn advance(&mut self) -> Result<bool, JournalError> {
+        let open = self.file.is_some().then_some(self.at.segment);
+        let found = self.step();
+        // A record from a file that was open already is of the same log. Every other answer rests on names.
+        if let Some(generation) = &self.generation
+            && !(matches!(found, Ok(true)) && open == Some(self.at.segment))
+        {
+            generation.check(&self.log_dir)?;
+        }
+        found
+    }
+
+    fn step(&mut self) -> Result<bool, JournalError> {
         self.torn = None;
         self.current = None;
         loop {

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::generation::undisturbed;
 use super::heads::Heads;
 use super::scan::Scanner;
 use super::segment::{self, Position};
@@ -41,7 +42,7 @@ pub struct Damage {
 ///
 /// Damage is part of the report; an error means that the log could not be read, or that a newer windlass wrote it.
 pub fn verify(dir: &Path) -> Result<VerifyReport, JournalError> {
-    verified_heads(dir).map(|(report, _)| report)
+    undisturbed(&dir.join("log"), || verified_heads(dir)).map(|(report, _)| report)
 }
 
 /// As [`verify`], with where each run stands at the last good record.
@@ -72,7 +73,7 @@ pub(crate) fn verified_heads(dir: &Path) -> Result<(VerifyReport, Heads), Journa
     Ok((VerifyReport { records, runs: heads.len(), segments, head, damage }, heads))
 }
 
-fn check_next(scan: &mut Scanner, heads: &mut Heads) -> Result<bool, JournalError> {
+pub(super) fn check_next(scan: &mut Scanner, heads: &mut Heads) -> Result<bool, JournalError> {
     if !scan.advance()? {
         return Ok(false);
     }

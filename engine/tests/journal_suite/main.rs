@@ -1,6 +1,8 @@
 //! The journal as its users see it: conformance, format, damage, store, lock, readers.
 
 #[cfg(test)]
+mod coded;
+#[cfg(test)]
 mod conformance;
 #[cfg(test)]
 mod damage;
@@ -12,6 +14,8 @@ mod format;
 mod model;
 #[cfg(test)]
 mod opening;
+#[cfg(test)]
+mod pruning;
 #[cfg(test)]
 mod reading;
 #[cfg(test)]

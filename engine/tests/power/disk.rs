@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use rustix::io::Errno;
-use windlass_engine::journal::{Media, MediaFile};
+use windlass_engine::journal::{FileSystem, Media, MediaFile};
 
 use crate::file::{Aftermath, Content};
 use crate::seeds::Chance;
@@ -25,6 +25,8 @@ struct State {
     stable: Names,
     /// The changes of names that no sync has covered, oldest first.
     renames: Vec<(PathBuf, Option<Node>)>,
+    /// Two directories whose exchange no sync has covered. The names above are as after it; a power cut may take it back.
+    exchanged: Option<[PathBuf; 2]>,
     calls: Vec<Call>,
     handles: usize,
     trouble: Option<Trouble>,
@@ -57,6 +59,7 @@ pub(crate) enum Op {
     Create,
     Open,
     Remove,
+    Exchange,
     SyncDir,
     Write,
     Sync,
@@ -124,6 +127,7 @@ impl Disk {
             shown: Names::new(),
             stable: Names::new(),
             renames: Vec::new(),
+            exchanged: None,
             calls: Vec::new(),
             handles: 0,
             trouble: None,
@@ -241,6 +245,11 @@ impl State {
                 None => left.remove(&path),
             };
         }
+        if let Some(pair) = self.exchanged.take()
+            && self.chance.once_in(2)
+        {
+            left = exchanged(left, &pair);
+        }
         left = left.iter().filter(|(path, _)| self.is_reachable(path, &left)).map(|(path, node)| (path.clone(), *node)).collect();
         for file in &mut self.files {
             file.lose_power(&mut self.chance);
@@ -262,6 +271,13 @@ impl State {
         }
     }
 
+    /// Shows an open file under the name that it has now.
+    fn show_file(&self, file: usize) {
+        if let Some((path, _)) = self.shown.iter().find(|(_, node)| **node == Node::File(file)) {
+            self.show(path);
+        }
+    }
+
     /// Makes the real file show what the disk shows; in place, because readers may be there.
     fn show(&self, path: &Path) {
         let Some(Node::File(file)) = self.shown.get(path) else { return };
@@ -270,6 +286,13 @@ impl State {
         real.write_all_at(bytes, 0).unwrap();
         real.set_len(bytes.len() as u64).unwrap();
     }
+}
+
+/// The names after two directories were exchanged.
+fn exchanged<T, C: IntoIterator<Item = (PathBuf, T)> + FromIterator<(PathBuf, T)>>(names: C, [one, other]: &[PathBuf; 2]) -> C {
+    let moved = |path: &Path, from: &Path, to: &Path| Some(to.iter().chain(path.strip_prefix(from).ok()?).collect::<PathBuf>());
+    let rename = |path: PathBuf| moved(&path, one, other).or_else(|| moved(&path, other, one)).unwrap_or(path);
+    names.into_iter().map(|(path, node)| (rename(path), node)).collect()
 }
 
 /// Removes from the real directory what the disk no longer has.
@@ -329,9 +352,32 @@ impl Media for Disk {
         Ok(())
     }
 
+    fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
+        let mut state = self.lock();
+        state.begin(Op::Exchange, other, None).map_err(What::errno)?;
+        FileSystem.exchange(one, other)?;
+        let pair = [one.to_owned(), other.to_owned()];
+        state.shown = exchanged(state.shown.clone(), &pair);
+        state.stable = exchanged(state.stable.clone(), &pair);
+        state.renames = exchanged(state.renames.clone(), &pair);
+        assert_eq!(state.exchanged.replace(pair), None, "the exchange before was never synced");
+        Ok(())
+    }
+
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        let files: Vec<PathBuf> = self.lock().shown.keys().filter(|name| name.parent() == Some(path)).cloned().collect();
+        files.iter().try_for_each(|file| self.remove(file))?;
+        let mut state = self.lock();
+        state.begin(Op::Remove, path, None).map_err(What::errno)?;
+        fs::remove_dir(path)?;
+        state.name(path, None);
+        Ok(())
+    }
+
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         let mut state = self.lock();
         state.begin(Op::SyncDir, path, None).map_err(What::errno)?;
+        state.exchanged.take_if(|[one, _]| one.parent() == Some(path));
         let renames = std::mem::take(&mut state.renames);
         for (name, node) in renames {
             match node {
@@ -370,7 +416,7 @@ impl MediaFile for OpenFile {
         };
         if out > 0 {
             state.files[self.file].write(&bytes[..out], usize::try_from(offset).unwrap());
-            state.show(&self.path);
+            state.show_file(self.file);
         }
         begun.map_err(|what| what.errno().into())
     }
@@ -383,7 +429,7 @@ impl MediaFile for OpenFile {
             Err(What::SyncLies) => state.fail_sync(self.file, Aftermath::CalledClean),
             Err(_) => {}
         }
-        state.show(&self.path);
+        state.show_file(self.file);
         let on_sync = Arc::clone(&state.on_sync);
         drop(state);
         on_sync();
@@ -394,7 +440,7 @@ impl MediaFile for OpenFile {
         let (mut state, begun) = self.begin(Op::Truncate);
         begun.map_err(What::errno)?;
         state.files[self.file].truncate(usize::try_from(length).unwrap());
-        state.show(&self.path);
+        state.show_file(self.file);
         Ok(())
     }
 }

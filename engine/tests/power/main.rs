@@ -11,6 +11,8 @@ mod faults;
 #[cfg(test)]
 mod file;
 #[cfg(test)]
+mod pruning;
+#[cfg(test)]
 mod seeds;
 #[cfg(test)]
 mod story;

@@ -102,11 +102,11 @@ impl Story {
     }
 }
 
-fn run(number: u8) -> RunId {
+pub(crate) fn run(number: u8) -> RunId {
     RunId::from_bytes([number + 1; 16])
 }
 
-fn history(journal: &mut DiskJournal, run: RunId) -> Vec<NewEvent> {
+pub(crate) fn history(journal: &mut DiskJournal, run: RunId) -> Vec<NewEvent> {
     let mut events = Vec::new();
     let each = &mut |record| {
         events.push(plain(record));
@@ -116,12 +116,12 @@ fn history(journal: &mut DiskJournal, run: RunId) -> Vec<NewEvent> {
     events
 }
 
-fn plain(record: Record) -> NewEvent {
+pub(crate) fn plain(record: Record) -> NewEvent {
     NewEvent { run: record.run, seq: record.seq, at: record.at, event: record.event }
 }
 
 /// A clock that stands still.
-struct Still;
+pub(crate) struct Still;
 
 impl Clock for Still {
     fn now(&self) -> Timestamp {

@@ -12,7 +12,9 @@ use crate::ids::{ActivityName, CommandId, RunId};
 use crate::json::Json;
 use crate::time::{Clock, Timestamp};
 
-/// What may be done with an attempt that began and whose end is unknown (DESIGN: "never twice, never silently").
+/// What may be done with an attempt that began and whose end is unknown: after a crash, a timeout or a lost reply.
+///
+/// See [never twice](crate::guide#never-twice).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Effect {
@@ -22,7 +24,7 @@ pub enum Effect {
     Declare,
     /// Carries a precondition (uid, resourceVersion) that makes a repeat a no-op: run again.
     Guarded,
-    /// Must not happen twice: probed, never simply repeated.
+    /// Must not happen twice: after [time to settle](crate::context::StepCall::settle) it is probed, never simply repeated.
     Once,
     /// As `Once`, and never without an approval recorded before it.
     Irreversible,
@@ -56,7 +58,8 @@ impl fmt::Display for Effect {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FailureKind {
-    /// Nothing was changed and another attempt may succeed: retried by the activity's policy, then parked.
+    /// Nothing was changed and another attempt may succeed: retried by the activity's policy. After the last attempt the run
+    /// parks, unless the call says [`fail_when_exhausted`](crate::context::StepCall::fail_when_exhausted).
     Transient,
     /// Another attempt would end the same: handed to the workflow at once.
     Permanent,
@@ -81,6 +84,9 @@ pub struct ActivityError {
 impl ActivityError {
     /// The code of an attempt that was kept from acting because this worker lost the right to; the worker stops.
     pub const FENCED: &'static str = "fenced";
+
+    /// The code of a step whose input or result does not fit the journal. If it is the result, the step took effect.
+    pub const TOO_LARGE: &'static str = "too-large";
 
     /// Nothing changed; try again.
     pub fn transient(code: &str, message: impl Into<String>) -> Self {
@@ -117,6 +123,39 @@ impl fmt::Display for ActivityError {
 
 impl std::error::Error for ActivityError {}
 
+/// Turns any error into an [`ActivityError`], with one word that says what is known of the effect.
+///
+/// ```
+/// # use windlass_engine::*;
+/// fn read_stock() -> Result<u32, ActivityError> {
+///     let text = std::fs::read_to_string("no-such-file").transient("disk")?;
+///     text.trim().parse().permanent("not-a-number")
+/// }
+/// assert_eq!(read_stock().unwrap_err().kind, FailureKind::Transient);
+/// ```
+pub trait OrFail<T> {
+    /// Nothing happened, and another attempt may succeed.
+    fn transient(self, code: &str) -> Result<T, ActivityError>;
+    /// Nothing happened, and no attempt will succeed: the workflow gets the error.
+    fn permanent(self, code: &str) -> Result<T, ActivityError>;
+    /// The request may have taken effect.
+    fn unknown(self, code: &str) -> Result<T, ActivityError>;
+}
+
+impl<T, E: fmt::Display> OrFail<T> for Result<T, E> {
+    fn transient(self, code: &str) -> Result<T, ActivityError> {
+        self.map_err(|error| ActivityError::transient(code, format!("{error:#}")))
+    }
+
+    fn permanent(self, code: &str) -> Result<T, ActivityError> {
+        self.map_err(|error| ActivityError::permanent(code, format!("{error:#}")))
+    }
+
+    fn unknown(self, code: &str) -> Result<T, ActivityError> {
+        self.map_err(|error| ActivityError::unknown(code, format!("{error:#}")))
+    }
+}
+
 /// What a look at the world says of an attempt in doubt.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Probe<T> {
@@ -127,7 +166,7 @@ pub enum Probe<T> {
         /// What was seen, for the logbook.
         evidence: String,
     },
-    /// It did not take effect and may be run. The text says what was seen.
+    /// It did not take effect, **and can't any more**, so it may be run again. The text says what was seen.
     DidNotHappen(String),
     /// The world does not tell; a person must. The text says what was seen.
     CannotTell(String),
@@ -137,6 +176,8 @@ pub enum Probe<T> {
 ///
 /// `run` observes, decides in a pure function, acts, and returns evidence. It states a goal: already so is success.
 /// Fields must serialise the same on each replay (no hash maps), and hold references to secrets, never secrets.
+/// [`StepDef`](crate::StepDef) is the shorter form.
+#[diagnostic::on_unimplemented(note = "`ctx.run` takes an Activity; run a StepDef with `ctx.call(&STEP, input)`")]
 pub trait Activity: Serialize + DeserializeOwned + Clone + Send + Sync + 'static {
     /// The registered name; never changes once released.
     const NAME: ActivityName;
@@ -159,6 +200,9 @@ pub trait Activity: Serialize + DeserializeOwned + Clone + Send + Sync + 'static
     fn run(self, cx: ActivityContext<Self::World>) -> impl Future<Output = Result<Self::Output, ActivityError>> + Send;
 
     /// Finds out whether an attempt in doubt took effect; required in substance for `Once` and `Irreversible`.
+    ///
+    /// Answer [`Probe::DidNotHappen`] only if it can't happen any more: a request that timed out may still be on its way. Give the call
+    /// enough [time to settle](crate::context::ActivityCall::settle), or return a transient error to be asked again.
     fn probe(&self, cx: ActivityContext<Self::World>) -> impl Future<Output = Result<Probe<Self::Output>, ActivityError>> + Send {
         let _ = cx;
         async { Ok(Probe::CannotTell("this activity can't check its outcome".to_owned())) }
@@ -211,6 +255,12 @@ impl<W> ActivityContext<W> {
     /// Which attempt this is.
     pub fn attempt(&self) -> Attempt {
         self.attempt
+    }
+
+    /// Names this step of this run: the same for every attempt and for the probe. Send it with the request, so that the other side can
+    /// drop a repeat and the probe can ask for it. A key that is started again after its run was pruned yields the same ones.
+    pub fn idempotency_key(&self) -> String {
+        format!("{}-{}", self.attempt.run, self.attempt.command.0)
     }
 
     /// The time now; an activity may look at the clock, a workflow may not.

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// Identifies one execution of a workflow; a uuid v7, so that runs sort by the time they were created.
+/// Identifies one execution of a workflow: a uuid v7, which sorts by time, or a hash of the run's [key](Self::of_key).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RunId(Uuid);
@@ -24,6 +24,20 @@ impl RunId {
         let mut entropy = [0; 10];
         entropy.copy_from_slice(&random.as_bytes()[6..]);
         Self::new(created, entropy)
+    }
+
+    /// The id of the run that is [started](crate::Client::start) under a key; the same in every process and version.
+    pub fn of_key(workflow: &str, key: &str) -> Self {
+        Self::derived(&[b"key", workflow.as_bytes(), key.as_bytes()])
+    }
+
+    pub(crate) fn derived(parts: &[&[u8]]) -> Self {
+        let mut hasher = blake3::Hasher::new();
+        for part in parts {
+            hasher.update(&(part.len() as u64).to_le_bytes()).update(part);
+        }
+        let hash = hasher.finalize();
+        Self(uuid::Builder::from_custom_bytes(std::array::from_fn(|place| hash.as_bytes()[place])).into_uuid())
     }
 
     /// The sixteen bytes, big-endian, as they stand in records and store keys.

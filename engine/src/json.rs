@@ -22,6 +22,11 @@ impl Json {
         Self(RawValue::NULL.to_owned())
     }
 
+    /// An object with one text in it.
+    pub(crate) fn field(name: &str, text: &str) -> Self {
+        Self::of(&serde_json::json!({name: text})).expect("a JSON tree can be written")
+    }
+
     /// Reads the value back as a type.
     pub fn to<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
         serde_json::from_str(self.0.get())

@@ -17,6 +17,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::broadcast::error::RecvError;
 
 use crate::control::{Refusal, Request, What};
+use crate::embed;
 use crate::event::{Event, Record};
 use crate::ids::RunId;
 use crate::time::Timestamp;
@@ -35,6 +36,7 @@ enum Ask {
     Tell(Box<Request>),
     Progress,
     Watch,
+    Call(Box<embed::Call>),
 }
 
 /// What a worker answers.
@@ -49,6 +51,7 @@ enum Answer {
     },
     Progress(Vec<Progress>),
     Watching,
+    Called(embed::Answer),
     News(News),
     /// The question can't be read: another version asked it.
     Unreadable(String),
@@ -154,6 +157,15 @@ async fn answer_all(stream: UnixStream, handle: WorkerHandle, cluster: Arc<Optio
                 let progress = handle.progress().await.unwrap_or_default();
                 wire.send(&Answer::Progress(progress)).await
             }
+            Ok(Ask::Call(call)) => {
+                let called = tokio::select! {
+                    called = handle.call(*call) => called.ok(),
+                    // The client has stopped waiting.
+                    _ = wire.line() => None,
+                };
+                let Some(called) = called else { return };
+                wire.send(&Answer::Called(called)).await
+            }
             Ok(Ask::Watch) => return send_news(wire, &handle).await,
             Err(e) => wire.send(&Answer::Unreadable(e.to_string())).await,
         };
@@ -234,6 +246,12 @@ impl Remote {
             return Err(RemoteError::OtherCluster { worker });
         }
         if matches!(answer, Answer::Told) { Ok(Ok(())) } else { Err(unexpected(&answer)) }
+    }
+
+    pub(crate) async fn call(&mut self, call: embed::Call) -> Result<embed::Answer, RemoteError> {
+        self.wire.send(&Ask::Call(Box::new(call))).await?;
+        let answer = self.answer().await?;
+        if let Answer::Called(called) = answer { Ok(called) } else { Err(unexpected(&answer)) }
     }
 
     /// What the attempts in flight last said.

@@ -11,6 +11,13 @@ use backoff::exponential::ExponentialBackoff;
 use crate::activity::Attempt;
 
 /// How often and at what distance a transient failure is tried again.
+///
+/// The default is 10 attempts, 2 s apart at first, then twice as long each time up to 5 min.
+///
+/// ```
+/// # use {std::time::Duration, windlass_engine::RetryPolicy};
+/// let quick = RetryPolicy { initial: Duration::from_millis(100), attempts: 5, ..RetryPolicy::default() };
+/// ```
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct RetryPolicy {
     /// The delay after the first failure.
@@ -19,7 +26,7 @@ pub struct RetryPolicy {
     pub factor: f64,
     /// No delay is longer, jitter aside.
     pub longest: Duration,
-    /// How many attempts are made before the run parks.
+    /// How many attempts are made before the run parks, or the step [fails](crate::context::StepCall::fail_when_exhausted).
     pub attempts: u32,
 }
 

@@ -11,7 +11,9 @@ use serde::de::DeserializeOwned;
 
 use crate::activity::{Activity, ActivityContext, ActivityError, Effect, Probe};
 use crate::context::WorkflowContext;
+use crate::def::{StepDef, WorkflowDef};
 use crate::json::Json;
+use crate::program::Program;
 use crate::secrets::Scrub;
 
 /// What a workflow returns.
@@ -52,7 +54,6 @@ type WorkflowFn = Arc<dyn Fn(WorkflowContext, &Json) -> Result<WorkflowFuture, s
 /// A workflow as a binary knows it.
 #[derive(Clone)]
 pub(crate) struct WorkflowEntry {
-    pub(crate) revision: u32,
     pub(crate) make: WorkflowFn,
 }
 
@@ -92,9 +93,18 @@ pub(crate) struct ActivityEntry {
 /// The workflows and activities that a binary can run.
 #[derive(Clone, Default)]
 pub struct Registry {
-    workflows: BTreeMap<&'static str, WorkflowEntry>,
+    /// By name and revision.
+    workflows: BTreeMap<&'static str, BTreeMap<u32, WorkflowEntry>>,
     activities: BTreeMap<&'static str, ActivityEntry>,
+    mistakes: Vec<String>,
+    /// Set by the worker, for the messages of replays.
+    pub(crate) program: Program,
 }
+
+/// What is wrong with a [`Registry`].
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{}", .0.join("; "))]
+pub struct RegistryError(Vec<String>);
 
 impl Registry {
     /// An empty registry.
@@ -103,6 +113,8 @@ impl Registry {
     }
 
     /// Adds a workflow: a plain async function of a context and an input. `revision` grows with each change to its commands.
+    ///
+    /// A name may have several revisions: a run is led by the function of its own if that is registered, else by the newest.
     #[must_use]
     pub fn workflow<I, O, F, Fut>(mut self, name: &'static str, revision: u32, function: F) -> Self
     where
@@ -115,13 +127,94 @@ impl Registry {
             let run = function(ctx, input.to()?);
             Ok(async move { record_output(&run.await?) }.boxed())
         });
-        self.workflows.insert(name, WorkflowEntry { revision, make });
+        if self.workflows.entry(name).or_default().insert(revision, WorkflowEntry { make }).is_some() {
+            self.mistakes
+                .push(format!("workflow {name} is registered twice with revision {revision}: remove one, or raise its revision"));
+        }
+        self
+    }
+
+    /// As [`workflow`](Self::workflow), with the types checked against a definition.
+    #[must_use]
+    pub fn define<I, O, F, Fut>(self, def: &WorkflowDef<I, O>, function: F) -> Self
+    where
+        I: DeserializeOwned,
+        O: Serialize,
+        F: Fn(WorkflowContext, I) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = WorkflowResult<O>> + Send + 'static,
+    {
+        self.workflow(def.name(), def.revision(), function)
+    }
+
+    /// Adds a step. Its function may do anything, and finds `world` (your clients and pools) in [`ActivityContext::world`].
+    #[must_use]
+    pub fn step<I, O, W, F, Fut>(self, def: &StepDef<I, O>, world: &Arc<W>, function: F) -> Self
+    where
+        I: DeserializeOwned,
+        O: Serialize + DeserializeOwned,
+        W: Send + Sync + 'static,
+        F: Fn(ActivityContext<W>, I) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<O, ActivityError>> + Send + 'static,
+    {
+        let world = world.clone();
+        let run: RunFn = Arc::new(move |input, setting| {
+            let attempt = function(context(&world, setting), input.to()?);
+            Ok(async move { record_result(&attempt.await?) }.boxed())
+        });
+        let probe: ProbeFn = Arc::new(|_, _| Ok(async { Ok(Probe::CannotTell("this step has no probe".to_owned())) }.boxed()));
+        let entry = ActivityEntry {
+            run,
+            probe,
+            requests: Arc::new(|_| Vec::new()),
+            assumed: |_| Ok(None),
+            check_output: check_output::<O>,
+        };
+        self.insert(def.name(), entry)
+    }
+
+    /// Tells a step that was added before how to find out whether an attempt in doubt took effect. Without a probe, a step of
+    /// [`Effect::Once`] parks its run when in doubt. Read [never twice](crate::guide#never-twice) before you write one.
+    #[must_use]
+    pub fn probe<I, O, W, F, Fut>(mut self, def: &StepDef<I, O>, world: &Arc<W>, function: F) -> Self
+    where
+        I: DeserializeOwned,
+        O: Serialize,
+        W: Send + Sync + 'static,
+        F: Fn(ActivityContext<W>, I) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<Probe<O>, ActivityError>> + Send + 'static,
+    {
+        let (name, world) = (def.name(), world.clone());
+        match self.activities.get_mut(name) {
+            None => self.mistakes.push(format!("the probe of {name} has no step: register the step first")),
+            Some(_) if !def.effect().needs_probe() => {
+                self.mistakes.push(format!("step {name} is repeated without asking its probe: give it Effect::Once"));
+            }
+            Some(entry) => {
+                entry.probe = Arc::new(move |input, setting| {
+                    let probe = function(context(&world, setting), input.to()?);
+                    Ok(async move { record_probe(probe.await?) }.boxed())
+                });
+            }
+        }
+        self
+    }
+
+    /// Finds names that are registered twice, and probes that would never be asked. An [`Engine`](crate::Engine) refuses to open with
+    /// such a registry; a bare [`Worker`](crate::Worker) logs the error and takes the last registration.
+    pub fn check(&self) -> Result<(), RegistryError> {
+        if self.mistakes.is_empty() { Ok(()) } else { Err(RegistryError(self.mistakes.clone())) }
+    }
+
+    fn insert(mut self, name: &'static str, entry: ActivityEntry) -> Self {
+        if self.activities.insert(name, entry).is_some() {
+            self.mistakes.push(format!("step {name} is registered twice: give each its own name"));
+        }
         self
     }
 
     /// Adds an activity, which works on `world`.
     #[must_use]
-    pub fn activity<A: Activity>(mut self, world: &Arc<A::World>) -> Self {
+    pub fn activity<A: Activity>(self, world: &Arc<A::World>) -> Self {
         let (running, probing) = (world.clone(), world.clone());
         let run: RunFn = Arc::new(move |input, setting| {
             let activity: A = input.to()?;
@@ -134,11 +227,10 @@ impl Registry {
             Ok(async move { record_probe(activity.probe(cx).await?) }.boxed())
         });
         let requests: RequestsFn = Arc::new(|input| input.to::<A>().map(|activity| activity.requests()).unwrap_or_default());
-        self.activities.insert(
+        self.insert(
             A::NAME.as_str(),
-            ActivityEntry { run, probe, requests, assumed: assumed::<A>, check_output: check_output::<A> },
-        );
-        self
+            ActivityEntry { run, probe, requests, assumed: assumed::<A>, check_output: check_output::<A::Output> },
+        )
     }
 
     /// [Scrubs](crate::secrets::scrub) everything that the activities added so far report: results, errors, evidence and progress.
@@ -186,9 +278,9 @@ impl Registry {
         self.workflows.keys().copied()
     }
 
-    /// The revision of a registered workflow.
+    /// The newest revision of a registered workflow.
     pub fn revision(&self, workflow: &str) -> Option<u32> {
-        self.workflows.get(workflow).map(|entry| entry.revision)
+        self.workflows.get(workflow)?.keys().next_back().copied()
     }
 
     /// Whether this binary has an activity.
@@ -196,8 +288,9 @@ impl Registry {
         self.activities.contains_key(name)
     }
 
-    pub(crate) fn find_workflow(&self, name: &str) -> Option<&WorkflowEntry> {
-        self.workflows.get(name)
+    pub(crate) fn find_workflow(&self, name: &str, revision: u32) -> Option<&WorkflowEntry> {
+        let revisions = self.workflows.get(name)?;
+        revisions.get(&revision).or_else(|| revisions.values().next_back())
     }
 
     /// What the result of an activity is if a person says that it is done; `None` if this binary does not have it.
@@ -219,8 +312,8 @@ fn assumed<A: Activity>(input: &Json) -> Result<Option<Json>, serde_json::Error>
     input.to::<A>()?.assumed().map(|output| Json::of(&output)).transpose()
 }
 
-fn check_output<A: Activity>(output: &Json) -> Result<Json, serde_json::Error> {
-    Json::of(&output.to::<A::Output>()?)
+fn check_output<O: Serialize + DeserializeOwned>(output: &Json) -> Result<Json, serde_json::Error> {
+    Json::of(&output.to::<O>()?)
 }
 
 fn context<W>(world: &Arc<W>, setting: AttemptSetting) -> ActivityContext<W> {
@@ -253,5 +346,5 @@ pub(crate) struct AskedActivity {
     pub(crate) input: Json,
     pub(crate) summary: String,
     pub(crate) approval: Option<String>,
-    pub(crate) options: crate::context::ActivityOptions,
+    pub(crate) options: crate::context::Policy,
 }

@@ -1,4 +1,4 @@
-//! The futures behind `ctx.run`, `ctx.sleep`, `ctx.signal` and `ctx.gate`. Each asks when it is first polled.
+//! The futures behind `ctx.sleep`, `ctx.signal` and `ctx.gate`. Each asks when it is first polled.
 
 use std::future::Future;
 use std::marker::PhantomData;
@@ -6,33 +6,28 @@ use std::panic::Location;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
-use crate::activity::Activity;
-use crate::context::ActivityOptions;
 use crate::ids::CommandId;
-use crate::json::Json;
 use crate::replay::{CommandKind, Outcome, Shared};
-use crate::retry::RetryPolicy;
 use crate::time::Timestamp;
-use crate::workflow::{AskedActivity, WorkflowError, WorkflowResult};
+use crate::workflow::{WorkflowError, WorkflowResult};
 
 /// A command from its asking to its answer; dropped before that, it is given up.
-struct Call {
+pub(super) struct Call {
     shared: Arc<Shared>,
     site: &'static Location<'static>,
-    id: Option<CommandId>,
+    pub(super) id: Option<CommandId>,
     done: bool,
 }
 
 impl Call {
-    fn new(shared: Arc<Shared>, site: &'static Location<'static>) -> Self {
+    pub(super) fn new(shared: Arc<Shared>, site: &'static Location<'static>) -> Self {
         Self { shared, site, id: None, done: false }
     }
 
-    fn poll(&mut self, ask: impl FnOnce() -> CommandKind) -> Poll<Outcome> {
+    pub(super) fn poll(&mut self, ask: impl FnOnce() -> CommandKind) -> Poll<Outcome> {
         if self.done {
             return Poll::Pending;
         }
@@ -57,7 +52,7 @@ impl Call {
     }
 
     /// Stops the run with an explanation: going on would act on something misread.
-    fn violate<T>(&self, text: String) -> Poll<T> {
+    pub(super) fn violate<T>(&self, text: String) -> Poll<T> {
         self.shared.lock().violation.get_or_insert(text);
         Poll::Pending
     }
@@ -71,93 +66,24 @@ impl Drop for Call {
     }
 }
 
-/// A running activity; awaiting it gives its output.
-#[must_use = "an activity runs only when it is awaited"]
-pub struct ActivityCall<A: Activity> {
-    call: Call,
-    activity: A,
-    options: ActivityOptions,
-    approval: Option<String>,
-}
-
-impl<A: Activity> ActivityCall<A> {
-    pub(super) fn new(shared: Arc<Shared>, activity: A, site: &'static Location<'static>) -> Self {
-        Self { call: Call::new(shared, site), activity, options: ActivityOptions::default(), approval: None }
-    }
-
-    /// Bounds one attempt.
-    pub fn timeout(mut self, limit: Duration) -> Self {
-        self.options.timeout = limit;
-        self
-    }
-
-    /// Bounds the silence between two signs of progress.
-    pub fn heartbeat(mut self, limit: Duration) -> Self {
-        self.options.heartbeat = Some(limit);
-        self
-    }
-
-    /// Says how transient failures are tried again.
-    pub fn retry(mut self, policy: RetryPolicy) -> Self {
-        self.options.retry = policy;
-        self
-    }
-
-    /// Names the approval that permits it; an `Irreversible` activity does not run without.
-    pub fn approved(mut self, approval: &Approval) -> Self {
-        self.approval = Some(approval.gate.clone());
-        self
-    }
-}
-
-impl<A: Activity> Unpin for ActivityCall<A> {}
-
-impl<A: Activity> Future for ActivityCall<A> {
-    type Output = WorkflowResult<A::Output>;
-
-    fn poll(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = &mut *self;
-        let input = match (this.call.id, Json::of(&this.activity)) {
-            (None, Err(e)) => return this.call.violate(format!("the input of {} can't be recorded: {e}", A::NAME)),
-            (None, Ok(input)) => Some(input),
-            (Some(_), _) => None,
-        };
-        let (activity, options, approval) = (&this.activity, this.options, &this.approval);
-        let ask = || {
-            CommandKind::Activity(AskedActivity {
-                name: A::NAME.as_str(),
-                class: A::EFFECT,
-                input: input.unwrap_or_else(Json::null),
-                summary: activity.summary(),
-                approval: approval.clone(),
-                options,
-            })
-        };
-        match this.call.poll(ask) {
-            Poll::Pending => Poll::Pending,
-            Poll::Ready(Outcome::Completed(output)) => match output.to() {
-                Ok(output) => Poll::Ready(Ok(output)),
-                Err(e) => this.call.violate(format!("the recorded result of {} can't be read by this build: {e}", A::NAME)),
-            },
-            Poll::Ready(Outcome::Failed(error)) => {
-                Poll::Ready(Err(WorkflowError::Activity { summary: this.activity.summary(), error }))
-            }
-            Poll::Ready(_) => Poll::Ready(Err(WorkflowError::Cancelled)),
-        }
-    }
-}
-
 /// A durable timer.
 #[must_use = "a timer starts only when it is awaited"]
 pub struct TimerCall {
     call: Call,
     due_at: Timestamp,
     why: Option<String>,
+    is_deadline: bool,
 }
 
 impl TimerCall {
     pub(super) fn new(shared: Arc<Shared>, due_at: Timestamp, site: &'static Location<'static>) -> Self {
-        Self { call: Call::new(shared, site), due_at, why: None }
+        Self { call: Call::new(shared, site), due_at, why: None, is_deadline: false }
+    }
+
+    /// Makes it the limit of something else, which gets a cancellation in its place.
+    pub(super) fn deadline(mut self) -> Self {
+        self.is_deadline = true;
+        self
     }
 
     /// Says what the run waits for: `the window to unpause pool worker`. For people; it may change between builds.
@@ -172,8 +98,8 @@ impl Future for TimerCall {
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the machine answers in kind, else with a cancellation")]
     fn poll(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
-        let (due_at, why) = (self.due_at, self.why.clone());
-        self.call.poll(|| CommandKind::Timer { due_at, why }).map(|outcome| match outcome {
+        let (due_at, why, is_deadline) = (self.due_at, self.why.clone(), self.is_deadline);
+        self.call.poll(|| CommandKind::Timer { due_at, why, is_deadline }).map(|outcome| match outcome {
             Outcome::Fired => Ok(()),
             _ => Err(WorkflowError::Cancelled),
         })

@@ -2,6 +2,7 @@
 
 mod calls;
 mod combine;
+mod steps;
 
 use std::future::Future;
 use std::panic::Location;
@@ -12,38 +13,25 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
-pub use calls::{ActivityCall, Approval, Gate, GateCall, SignalCall, TimerCall};
+pub use calls::{Approval, Gate, GateCall, SignalCall, TimerCall};
 pub use combine::{All, Either, Race};
+pub(crate) use steps::Policy;
+pub use steps::{ActivityCall, ActivityOptions, ChildCall, StepCall};
 
-use crate::activity::Activity;
+use crate::activity::{Activity, Effect};
+use crate::def::{StepDef, WorkflowDef};
 use crate::ids::RunId;
 use crate::json::Json;
+use crate::origin::{CHILD, Child};
 use crate::replay::{CommandKind, Shared};
-use crate::retry::RetryPolicy;
 use crate::time::Timestamp;
 use crate::workflow::{WorkflowError, WorkflowResult};
-
-/// How the attempts of an activity are bounded. Not journaled: it may change between builds.
-#[derive(Clone, Copy, PartialEq, Debug)]
-pub struct ActivityOptions {
-    /// From the begin of an attempt to its end.
-    pub timeout: Duration,
-    /// Between two signs of progress; `None` when the activity gives none.
-    pub heartbeat: Option<Duration>,
-    /// What happens after a transient failure.
-    pub retry: RetryPolicy,
-}
-
-/// Long enough for one call and its answer on a bad line; waits name their own limit.
-const DEFAULT_TIMEOUT: Duration = Duration::from_secs(120);
-
-impl Default for ActivityOptions {
-    fn default() -> Self {
-        Self { timeout: DEFAULT_TIMEOUT, heartbeat: None, retry: RetryPolicy::default() }
-    }
-}
+use calls::Call;
+use steps::Invocation;
 
 /// The workflow's side of the engine. Cheap to clone; all clones are the same run.
+///
+/// A workflow may await only what comes from here, and async functions that do the same.
 #[derive(Clone)]
 pub struct WorkflowContext {
     shared: Arc<Shared>,
@@ -57,7 +45,47 @@ impl WorkflowContext {
     /// Runs an activity. Nothing is asked for until the call is first awaited.
     #[track_caller]
     pub fn run<A: Activity>(&self, activity: A) -> ActivityCall<A> {
-        ActivityCall::new(self.shared.clone(), activity, Location::caller())
+        ActivityCall { invocation: self.invoke(A::NAME.as_str(), A::EFFECT), activity }
+    }
+
+    /// Runs a step. Nothing is asked for until the call is first awaited; [`StepCall`] has its options.
+    #[track_caller]
+    pub fn call<I: Serialize, O>(&self, step: &StepDef<I, O>, input: I) -> StepCall<O> {
+        StepCall::new(self.invoke(step.name(), step.effect()), Json::of(&input))
+    }
+
+    /// Runs the newest revision of a workflow as a child, with a history of its own and this run's labels.
+    ///
+    /// Its key must be unused among all runs of that workflow, so put this run's key or id into it. Its failure arrives as
+    /// [`WorkflowError::Activity`] with the code `child-failed`, `child-cancelled` or `child-exists`.
+    /// If this run is cancelled, the child is too, and is waited for. If the call is dropped, the child is cancelled.
+    #[track_caller]
+    pub fn child<I: Serialize, O>(&self, def: &WorkflowDef<I, O>, key: &str, input: I) -> ChildCall<O> {
+        self.child_named(def.name(), key, &input)
+    }
+
+    #[track_caller]
+    pub(crate) fn child_named<O>(&self, workflow: &str, key: &str, input: &impl Serialize) -> ChildCall<O> {
+        let child =
+            Json::of(input).and_then(|input| Json::of(&Child { workflow: workflow.to_owned(), key: key.to_owned(), input }));
+        ChildCall(StepCall::new(self.invoke(CHILD, Effect::Declare), child).summary(format!("run {workflow} {key}")))
+    }
+
+    #[track_caller]
+    fn invoke(&self, name: &'static str, class: Effect) -> Invocation {
+        Invocation::new(Call::new(self.shared.clone(), Location::caller()), name, class)
+    }
+
+    /// Ends this run, and starts the newest revision of the same workflow with an empty history: for loops that never end.
+    ///
+    /// Key, labels, parent and unread signals carry over, and handles follow. It returns only in a run that was cancelled.
+    pub async fn continue_as_new<I: Serialize, O>(&self, def: &WorkflowDef<I, O>, input: I) -> WorkflowResult<O> {
+        let input = Json::of(&input).map_err(|e| WorkflowError::Failed(format!("the new input can't be recorded: {e}")))?;
+        if self.shared.lock().is_cancelled {
+            return Err(WorkflowError::Cancelled);
+        }
+        self.shared.lock().continued = Some((def.name(), input));
+        std::future::pending().await
     }
 
     /// Waits for a duration, counted from the event that is being processed; durable and absolute.
@@ -73,12 +101,14 @@ impl WorkflowContext {
     }
 
     /// Waits for something to be told from outside; told too early, it is kept.
+    ///
+    /// A payload that is not a `T` gives [`WorkflowError::Failed`]. With `?` one bad sender ends the run; catch it to wait for the next.
     #[track_caller]
     pub fn signal<T: DeserializeOwned>(&self, name: impl Into<String>) -> SignalCall<T> {
         SignalCall::new(self.shared.clone(), name.into(), Location::caller())
     }
 
-    /// Waits for a person to approve.
+    /// Waits for a person to [approve](crate::RunHandle::approve); a rejection gives [`WorkflowError::Rejected`].
     #[track_caller]
     pub fn gate(&self, gate: Gate) -> GateCall {
         GateCall::new(self.shared.clone(), gate, Location::caller())
@@ -110,7 +140,32 @@ impl WorkflowContext {
         All::new(futures)
     }
 
-    /// Waits for the first of two futures and gives the other one up.
+    /// Waits for two futures of different types.
+    pub async fn join<A: Future, B: Future>(&self, first: A, second: B) -> (A::Output, B::Output) {
+        futures::future::join(first, second).await
+    }
+
+    /// Waits for a gate, a signal or a child up to a durable limit; `None` when the time is over, and the wait is given up.
+    ///
+    /// Bound a step that changes something with [`StepCall::timeout`] instead: a step that is given up is not probed.
+    #[track_caller]
+    pub fn timeout<T, F>(&self, limit: Duration, future: F) -> impl Future<Output = WorkflowResult<Option<T>>> + use<T, F>
+    where
+        F: Future<Output = WorkflowResult<T>>,
+    {
+        let timer = self.sleep(limit).deadline();
+        async move {
+            let mut future = Box::pin(future);
+            match Race::new(&mut future, timer).await {
+                Either::First(result) => result.map(Some),
+                Either::Second(Ok(())) => Ok(None),
+                // The run was cancelled, and the future has something to finish first.
+                Either::Second(Err(_)) => future.await.map(Some),
+            }
+        }
+    }
+
+    /// Waits for the first of two futures and gives the other one up. A step that is given up is broken off, and is not probed.
     pub fn race<A: Future, B: Future>(&self, first: A, second: B) -> Race<A, B> {
         Race::new(first, second)
     }
@@ -119,6 +174,24 @@ impl WorkflowContext {
     #[track_caller]
     pub fn patched(&self, change: &str) -> bool {
         self.shared.lock().patched(change, Location::caller())
+    }
+
+    /// Takes the place of [`patched`](Self::patched) once no run is left on the old side. Runs that have the marker replay, and new
+    /// ones get none, so this call can go too when the former have ended.
+    #[track_caller]
+    pub fn deprecate_patch(&self, change: &str) {
+        self.shared.lock().deprecate_patch(change, Location::caller());
+    }
+
+    /// Whether this code has run before: use it to keep log lines from repeating, and never to decide on a command.
+    pub fn is_replaying(&self) -> bool {
+        self.shared.lock().is_replaying()
+    }
+
+    /// Sets the answer to a [query](crate::RunHandle::query). It is not recorded; a replay brings it back.
+    pub fn publish<T: Serialize + ?Sized>(&self, name: &str, value: &T) {
+        let value = Json::of(value).map_err(|error| error.to_string());
+        self.shared.lock().published.insert(name.to_owned(), value);
     }
 
     /// Says what the workflow is doing; shown live, not journaled.

@@ -164,13 +164,13 @@ pub enum Refusal {
         longest_days: u64,
     },
     /// The worker does not have the activity.
-    #[error("this version of windlass has no activity {activity}")]
+    #[error("this build has no activity {activity}")]
     NoSuchActivity {
         /// The name on record.
         activity: String,
     },
     /// The worker does not have the workflow.
-    #[error("this version of windlass has no workflow {workflow}")]
+    #[error("this build has no workflow {workflow}")]
     NoSuchWorkflow {
         /// The name asked for.
         workflow: String,

@@ -48,6 +48,19 @@ impl Ahead {
         commands.clone().any(marks) || commands.nth(asked).is_none()
     }
 
+    /// Whether the command or end that is recorded after `asked` others is there and passes a test.
+    pub(crate) fn has_command(&self, asked: usize, test: impl FnOnce(&Event) -> bool) -> bool {
+        let mut parts = self.lock();
+        loop {
+            let events = parts.read.iter().map(|record| &record.event);
+            if let Some(found) = events.filter(|event| event.asked().is_some() || event.ends_run()).nth(asked) {
+                return test(found);
+            }
+            let Some(part) = parts.rest.as_ref().and_then(|rest| rest.recv().ok()) else { return false };
+            parts.read.extend(part);
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, Parts> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

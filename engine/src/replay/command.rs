@@ -20,7 +20,7 @@ pub(crate) struct Command {
 /// The kinds of commands.
 pub(crate) enum CommandKind {
     Activity(AskedActivity),
-    Timer { due_at: Timestamp, why: Option<String> },
+    Timer { due_at: Timestamp, why: Option<String>, is_deadline: bool },
     Signal { name: String },
     Gate { name: String, text: String },
     Cancel { target: CommandId },
@@ -87,7 +87,7 @@ impl Command {
                 site: site(),
                 approval: asked.approval.clone(),
             },
-            CommandKind::Timer { due_at, why } => {
+            CommandKind::Timer { due_at, why, .. } => {
                 Event::TimerStarted { command, due_at: *due_at, site: site(), why: why.clone() }
             }
             CommandKind::Signal { name } => Event::SignalAwaited { command, signal: name.clone(), site: site() },

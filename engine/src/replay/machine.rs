@@ -6,10 +6,13 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
-use crate::context::WorkflowContext;
+use crate::context::{Policy, WorkflowContext};
 use crate::event::{Event, Record};
 use crate::ids::CommandId;
 use crate::json::Json;
+use crate::origin::successor;
+use crate::oversize;
+use crate::program::Program;
 use crate::replay::mismatch::{Deviation, Mismatch, compare};
 use crate::replay::trail::Trail;
 use crate::replay::{Ahead, Command, Outcome, Scrutiny, Shared};
@@ -52,7 +55,8 @@ pub fn replay_with(history: Vec<Record>, registry: &Registry, scrutiny: Scrutiny
 /// One run's workflow, polled along its history.
 pub(crate) struct Machine {
     pub(crate) state: OpenRun,
-    pub(super) shared: Arc<Shared>,
+    pub(super) program: Program,
+    pub(crate) shared: Arc<Shared>,
     future: Option<WorkflowFuture>,
     pub(super) ended: Option<WorkflowResult<Json>>,
     trail: Trail,
@@ -79,10 +83,10 @@ impl Machine {
         let Some(first) = ahead.next() else {
             return Err(Mismatch::unsupported("the history is empty".to_owned()));
         };
-        let begin = || Self::begin(&first, ahead.clone(), registry);
-        let mut machine = begin()?;
+        let begin = |is_twin| Self::begin(&first, ahead.clone(), registry, is_twin);
+        let mut machine = begin(false)?;
         if scrutiny == Scrutiny::Twice {
-            machine.accompany(begin()?, first.seq)?;
+            machine.accompany(begin(true)?, first.seq)?;
         }
         while let Some(record) = ahead.next() {
             machine.apply(record)?;
@@ -90,28 +94,39 @@ impl Machine {
         Ok(machine)
     }
 
-    fn begin(first: &Record, ahead: Ahead, registry: &Registry) -> Result<Self, Mismatch> {
+    fn begin(first: &Record, ahead: Ahead, registry: &Registry, is_twin: bool) -> Result<Self, Mismatch> {
         let unsupported = Mismatch::unsupported;
         let Some(state) = OpenRun::begin(first) else {
             return Err(unsupported(format!("run {:#}: its history does not begin with RunStarted", first.run)));
         };
-        let Some(entry) = registry.find_workflow(&state.workflow) else {
+        let Some(entry) = registry.find_workflow(&state.workflow, state.revision) else {
             let known: Vec<_> = registry.workflow_names().collect();
             let (run, workflow) = (state.run, &state.workflow);
             let known = known.join(", ");
+            let resume = registry.program.resume(run);
             return Err(unsupported(format!(
-                "run {run:#}: this build has no workflow {workflow} (it has: {known})\n  next: `windlass resume {run:#}` with a build that \
+                "run {run:#}: this build has no workflow {workflow} (it has: {known})\n  next: {resume} with a build that \
                  has it"
             )));
         };
-        let shared = Arc::new(Shared::new(state.run, first.at, ahead));
+        let shared = Arc::new(Shared::new(state.run, first.at, ahead, is_twin));
         let future = (entry.make)(WorkflowContext::new(shared.clone()), &state.input).map_err(|e| {
             unsupported(format!("run {:#}: this build can't read the input of {}: {e}", state.run, state.workflow))
         })?;
         let sentinel = Arc::new(Sentinel);
         let waker = Waker::from(sentinel.clone());
         let trail = Trail::default();
-        let mut machine = Self { state, shared, future: Some(future), ended: None, trail, twin: None, sentinel, waker };
+        let mut machine = Self {
+            state,
+            program: registry.program.clone(),
+            shared,
+            future: Some(future),
+            ended: None,
+            trail,
+            twin: None,
+            sentinel,
+            waker,
+        };
         machine.note_build(&first.event);
         machine.poll(first.seq)?;
         Ok(machine)
@@ -147,6 +162,10 @@ impl Machine {
             Event::ActivityFailed { command, error, .. } => self.answer(seq, at, command, Outcome::Failed(error)),
             Event::StepSkipped { command, output, .. } | Event::StepMarkedDone { command, output, .. } => {
                 self.wake(seq, at, |shared| shared.lock().assume(command, output))
+            }
+            Event::ActivityInDoubt { command, .. } => {
+                self.shared.lock().slots.entry(command).and_modify(|slot| slot.doubted_at = Some(at));
+                Ok(())
             }
             Event::TimerFired { command } => self.answer(seq, at, command, Outcome::Fired),
             Event::SignalReceived { signal, payload, .. } => self.wake(seq, at, |shared| shared.lock().signal(&signal, payload)),
@@ -190,11 +209,22 @@ impl Machine {
     }
 
     /// The options of an open activity, as the code gives them today.
-    pub(crate) fn options(&self, command: CommandId) -> crate::context::ActivityOptions {
+    pub(crate) fn options(&self, command: CommandId) -> Policy {
         match self.shared.lock().slots.get(&command).map(|slot| &slot.wait) {
             Some(super::shared::Wait::Activity(options)) => *options,
-            Some(_) | None => crate::context::ActivityOptions::default(),
+            Some(_) | None => Policy::default(),
         }
+    }
+
+    /// From when on an attempt in doubt may be probed.
+    pub(crate) fn settles_at(&self, command: CommandId) -> Option<Timestamp> {
+        let doubted_at = self.shared.lock().slots.get(&command)?.doubted_at?;
+        Some(doubted_at.plus(self.options(command).settle))
+    }
+
+    /// Whether the run was cancelled while a command was open.
+    pub(crate) fn is_cancelled(&self, command: CommandId) -> bool {
+        self.shared.lock().slots.get(&command).is_some_and(|slot| slot.is_cancelled)
     }
 
     fn answer(&mut self, seq: u64, at: Timestamp, command: CommandId, outcome: Outcome) -> Result<(), Mismatch> {
@@ -212,13 +242,7 @@ impl Machine {
         let before: Vec<CommandId> = self.state.open.keys().copied().collect();
         self.state.apply(record);
         let ended: Vec<CommandId> = before.into_iter().filter(|id| !self.state.open.contains_key(id)).collect();
-        self.wake(record.seq, record.at, |shared| {
-            let mut inner = shared.lock();
-            inner.cancel_undelivered = ended.is_empty();
-            for id in ended {
-                inner.answer(id, Outcome::Cancelled);
-            }
-        })
+        self.wake(record.seq, record.at, |shared| shared.lock().cancel(&ended))
     }
 
     fn note_build(&mut self, event: &Event) {
@@ -266,7 +290,7 @@ impl Machine {
             (None, None) if self.future.is_some() => {
                 (format!("the workflow still waits; {}", inner.standing()), "end: recorded, but not reached now")
             }
-            (None, Some(Ok(_))) if !completed => {
+            (None, Some(Ok(_))) if !completed && record.event != oversize::run_failed() => {
                 (format!("the workflow completes; {}", inner.standing()), "end: recorded as not completed, now completed")
             }
             (None, Some(Err(error))) if completed => {
@@ -292,6 +316,7 @@ impl Machine {
                 self.ended = Some(end);
                 None
             }
+            Ok(Poll::Pending) if self.shared.lock().continued.is_some() => self.continue_as_new(),
             Ok(Poll::Pending) => self.foreign_wait(),
             Err(panic) => Some(format!("the workflow panicked: {}", panic_text(panic.as_ref()))),
         };
@@ -299,13 +324,26 @@ impl Machine {
             None => Ok(()),
             Some(violation) => {
                 let (run, workflow) = (self.state.run, &self.state.workflow);
+                let resume = self.program.resume(run);
                 let message = format!(
                     "run {run:#} ({workflow}) broke a rule for workflows after event {seq}\n  {violation}\n  next: fix the \
-                     workflow, then `windlass resume {run:#}` with the new build; no progress was lost"
+                     workflow, then {resume} with the new build; no progress was lost"
                 );
                 Err(Mismatch { nondeterminism: false, message })
             }
         }
+    }
+
+    /// Ends the workflow in favour of its next run, or says which rule that would break.
+    fn continue_as_new(&mut self) -> Option<String> {
+        let workflow = self.shared.lock().continued.as_ref()?.0;
+        if workflow != self.state.workflow {
+            return Some(format!("it continues as {workflow}, but a run can only continue as its own workflow"));
+        }
+        // What it still has open is given up, as if it had returned.
+        self.future = None;
+        self.ended = Some(Ok(Json::field("continued_as", &successor(self.state.run).to_string())));
+        None
     }
 
     fn foreign_wait(&self) -> Option<String> {
@@ -325,7 +363,7 @@ impl Machine {
     }
 
     fn deviation(&self, seq: u64, found: &Deviation) -> Mismatch {
-        Mismatch::deviates(&self.state, seq, self.trail.build(), found)
+        Mismatch::deviates(self, seq, self.trail.build(), found)
     }
 
     /// Drops the workflow's future; what it still had open is not given up by its own will.
@@ -341,7 +379,7 @@ impl Drop for Machine {
     }
 }
 
-fn panic_text(panic: &(dyn Any + Send)) -> &str {
+pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> &str {
     if let Some(text) = panic.downcast_ref::<&str>() {
         text
     } else if let Some(text) = panic.downcast_ref::<String>() {

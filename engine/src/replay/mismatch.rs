@@ -3,6 +3,8 @@
 use std::fmt;
 
 use crate::event::Event;
+use crate::oversize;
+use crate::replay::Machine;
 use crate::replay::command::{Command, CommandKind};
 use crate::state::OpenRun;
 
@@ -37,24 +39,26 @@ impl Mismatch {
     }
 
     /// The code asks for something else than what event `seq` records; `build` recorded it.
-    pub(crate) fn deviates(state: &OpenRun, seq: u64, build: &str, found: &Deviation) -> Self {
-        let OpenRun { run, workflow, revision, .. } = state;
+    pub(crate) fn deviates(machine: &Machine, seq: u64, build: &str, found: &Deviation) -> Self {
+        let OpenRun { run, workflow, revision, .. } = &machine.state;
+        let resume = machine.program.resume(*run);
         let Deviation { recorded, asked, differs } = found;
         let message = format!(
             "run {run:#} ({workflow}, revision {revision}): this build of the workflow no longer matches event {seq} of the history\n  \
-             recorded: {recorded}\n  now:      {asked}\n  differs:  {differs}\n  next:     `windlass resume {run:#}` with build \
+             recorded: {recorded}\n  now:      {asked}\n  differs:  {differs}\n  next:     {resume} with build \
              {build}, which recorded it; or guard the change with ctx.patched(\"…\") and resume with that"
         );
         Self { nondeterminism: true, message }
     }
 
     /// The same code asked for one thing and then, led along the same events, for another.
-    pub(crate) fn unsteady(state: &OpenRun, seq: u64, first: &str, again: &str, differs: &str) -> Self {
-        let OpenRun { run, workflow, revision, .. } = state;
+    pub(crate) fn unsteady(machine: &Machine, seq: u64, first: &str, again: &str, differs: &str) -> Self {
+        let OpenRun { run, workflow, revision, .. } = &machine.state;
+        let resume = machine.program.resume(*run);
         let message = format!(
             "run {run:#} ({workflow}, revision {revision}): two replays of the workflow differ after event {seq}\n  \
              first:    {first}\n  second:   {again}\n  differs:  {differs}\n  next:     make the workflow deterministic (no \
-             clocks, random numbers, statics or order of a HashMap), then `windlass resume {run:#}` with that build"
+             clocks, random numbers, statics or order of a HashMap), then {resume} with that build"
         );
         Self { nondeterminism: true, message }
     }
@@ -79,7 +83,8 @@ pub(crate) fn compare(event: &Event, command: &Command) -> Option<Field> {
     match (event, &command.kind) {
         (Event::ActivityScheduled { activity, input, class, .. }, CommandKind::Activity(asked)) => {
             let input = || {
-                let difference = input.first_difference(&asked.input)?;
+                let difference =
+                    input.first_difference(&asked.input).filter(|_| *input != oversize::placeholder(&asked.input))?;
                 let name = if difference.path.is_empty() { "input".to_owned() } else { format!("input.{}", difference.path) };
                 Some(Field { name, left: difference.left, right: difference.right })
             };

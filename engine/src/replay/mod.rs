@@ -10,7 +10,7 @@ mod twin;
 
 pub(crate) use ahead::Ahead;
 pub(crate) use command::{Command, CommandKind, Outcome};
-pub(crate) use machine::Machine;
+pub(crate) use machine::{Machine, panic_text};
 pub use machine::{Step, replay, replay_with};
 pub use mismatch::Mismatch;
 pub(crate) use shared::Shared;

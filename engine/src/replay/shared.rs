@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::panic::Location;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::context::ActivityOptions;
+use crate::context::Policy;
 use crate::event::Event;
 use crate::ids::{CommandId, RunId};
 use crate::json::Json;
+use crate::origin::CHILD_CANCELLED;
 use crate::replay::command::place;
 use crate::replay::mismatch::compare;
 use crate::replay::{Ahead, Command, CommandKind, Outcome};
@@ -17,6 +18,7 @@ use crate::time::Timestamp;
 /// Shared by the context, its futures and the machine; only one of them runs at a time, so the lock is never contended.
 pub(crate) struct Shared(Mutex<Inner>);
 
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub(crate) struct Inner {
     pub(crate) run: RunId,
     /// The time of the event that is being processed; a workflow's only clock.
@@ -28,9 +30,16 @@ pub(crate) struct Inner {
     last_asked: Option<LastAsked>,
     /// Decisions about gates that are not open yet.
     early_decisions: BTreeMap<String, Outcome>,
-    early_signals: BTreeMap<String, VecDeque<Json>>,
+    pub(crate) early_signals: BTreeMap<String, VecDeque<Json>>,
     /// A cancellation that found nothing to end; the next wait takes it.
     pub(crate) cancel_undelivered: bool,
+    pub(crate) is_cancelled: bool,
+    /// Whether this is the second instance, which only checks the first.
+    is_twin: bool,
+    /// The workflow and the input that the run continues as.
+    pub(crate) continued: Option<(&'static str, Json)>,
+    /// The answers to queries, or why one can't be written.
+    pub(crate) published: BTreeMap<String, Result<Json, String>>,
     /// What of the history is not replayed yet.
     ahead: Ahead,
     patches: BTreeMap<String, bool>,
@@ -48,6 +57,10 @@ pub(crate) struct Slot {
     pub(crate) wait: Wait,
     /// Where in the source the history says that it was asked for.
     pub(crate) recorded_at: Option<String>,
+    /// Since when its attempt is in doubt.
+    pub(crate) doubted_at: Option<Timestamp>,
+    /// Whether the run was cancelled while it was open.
+    pub(crate) is_cancelled: bool,
 }
 
 /// The command that the code asked for last.
@@ -59,14 +72,14 @@ struct LastAsked {
 
 /// What a slot waits for.
 pub(crate) enum Wait {
-    Activity(ActivityOptions),
-    Timer,
+    Activity(Policy),
+    Timer { is_deadline: bool },
     Signal(String),
     Gate(String),
 }
 
 impl Shared {
-    pub(crate) fn new(run: RunId, now: Timestamp, ahead: Ahead) -> Self {
+    pub(crate) fn new(run: RunId, now: Timestamp, ahead: Ahead, is_twin: bool) -> Self {
         Self(Mutex::new(Inner {
             run,
             now,
@@ -77,6 +90,10 @@ impl Shared {
             early_decisions: BTreeMap::new(),
             early_signals: BTreeMap::new(),
             cancel_undelivered: false,
+            is_cancelled: false,
+            is_twin,
+            continued: None,
+            published: BTreeMap::new(),
             ahead,
             patches: BTreeMap::new(),
             draws: 0,
@@ -95,12 +112,12 @@ impl Shared {
 impl Inner {
     /// Asks for something that will be answered; `Err` is an answer at once, without a command.
     pub(crate) fn ask(&mut self, kind: CommandKind, site: &'static Location<'static>) -> Result<CommandId, Outcome> {
-        if std::mem::take(&mut self.cancel_undelivered) {
+        if !matches!(kind, CommandKind::Timer { is_deadline: true, .. }) && std::mem::take(&mut self.cancel_undelivered) {
             return Err(Outcome::Cancelled);
         }
         let (wait, answer) = match &kind {
             CommandKind::Activity(asked) => (Wait::Activity(asked.options), None),
-            CommandKind::Timer { .. } => (Wait::Timer, None),
+            CommandKind::Timer { is_deadline, .. } => (Wait::Timer { is_deadline: *is_deadline }, None),
             CommandKind::Signal { name } => (Wait::Signal(name.clone()), self.buffered_signal(name)),
             CommandKind::Gate { name, .. } => (Wait::Gate(name.clone()), self.early_decisions.remove(name)),
             CommandKind::Cancel { .. } | CommandKind::Patch { .. } | CommandKind::Hold { .. } | CommandKind::GiveBack { .. } => {
@@ -108,7 +125,7 @@ impl Inner {
             }
         };
         let id = self.mark(kind, site);
-        self.slots.insert(id, Slot { answer, wait, recorded_at: None });
+        self.slots.insert(id, Slot { answer, wait, recorded_at: None, doubted_at: None, is_cancelled: false });
         Ok(id)
     }
 
@@ -159,14 +176,29 @@ impl Inner {
 
     pub(crate) fn answer(&mut self, id: CommandId, outcome: Outcome) {
         // A command that the workflow gave up has no slot any more; its answer is history and nothing else.
-        if let Some(slot) = self.slots.get_mut(&id) {
-            slot.answer.get_or_insert(outcome);
+        let Some(slot) = self.slots.get_mut(&id) else { return };
+        // A cancellation that went on to a child comes back with its end.
+        let is_back = slot.is_cancelled && matches!(&outcome, Outcome::Failed(error) if error.code == CHILD_CANCELLED);
+        self.cancel_undelivered &= !is_back;
+        slot.answer.get_or_insert(if is_back { Outcome::Cancelled } else { outcome });
+    }
+
+    /// The run was cancelled, which ended these commands.
+    pub(crate) fn cancel(&mut self, ended: &[CommandId]) {
+        let is_deadline = |id| matches!(self.slots.get(id), Some(Slot { wait: Wait::Timer { is_deadline: true }, .. }));
+        self.cancel_undelivered = ended.iter().all(is_deadline);
+        self.is_cancelled = true;
+        for id in ended {
+            self.answer(*id, Outcome::Cancelled);
+        }
+        for slot in self.slots.values_mut() {
+            slot.is_cancelled = true;
         }
     }
 
     /// A person says what came of a step.
     pub(crate) fn assume(&mut self, id: CommandId, output: Json) {
-        let timer = matches!(self.slots.get(&id).map(|slot| &slot.wait), Some(Wait::Timer));
+        let timer = matches!(self.slots.get(&id).map(|slot| &slot.wait), Some(Wait::Timer { .. }));
         self.answer(id, if timer { Outcome::Fired } else { Outcome::Completed(output) });
     }
 
@@ -195,6 +227,17 @@ impl Inner {
             self.mark(CommandKind::Patch { name: name.to_owned() }, site);
         }
         new_side
+    }
+
+    /// Accepts the marker of a change if the history has it here.
+    pub(crate) fn deprecate_patch(&mut self, name: &str, site: &'static Location<'static>) {
+        if self.ahead.has_command(self.asked.len(), |event| matches!(event, Event::PatchMarked { patch, .. } if patch == name)) {
+            self.mark(CommandKind::Patch { name: name.to_owned() }, site);
+        }
+    }
+
+    pub(crate) fn is_replaying(&self) -> bool {
+        self.is_twin || self.ahead.has_command(0, |_| true)
     }
 
     /// The next sixteen bytes of the run's own deterministic randomness.

@@ -44,7 +44,7 @@ impl Machine {
     /// Compares what both have asked for from a place of their queues on, and their ends.
     fn refuse_difference(&self, twin: &Self, seq: u64, known: usize) -> Result<(), Mismatch> {
         let (ours, theirs) = (self.shared.lock(), twin.shared.lock());
-        let unsteady = |first: &str, again: &str, differs: &str| Err(Mismatch::unsteady(&self.state, seq, first, again, differs));
+        let unsteady = |first: &str, again: &str, differs: &str| Err(Mismatch::unsteady(self, seq, first, again, differs));
         let nothing = |standing: String| format!("nothing; {standing}");
         for place in known..ours.asked.len().max(theirs.asked.len()) {
             match (ours.asked.get(place), theirs.asked.get(place)) {

@@ -3,7 +3,7 @@
 use crate::state::{OpenCommand, OpenRun, RunEnd};
 
 /// Where a run stands, in one word.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RunStatus {
     /// Something is being done, or would be if a worker drove it.

@@ -6,15 +6,19 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use tokio::sync::mpsc;
+use tracing::Instrument as _;
 
 use crate::activity::{ActivityError, Attempt, Effect};
 use crate::event::{Event, ParkReason};
 use crate::ids::{CommandId, RunId};
 use crate::json::Json;
+use crate::oversize;
+use crate::replay::panic_text;
+use crate::secrets::scrub;
 use crate::worker::deadlines::Due;
 use crate::worker::hook::{AttemptInfo, Before};
 use crate::worker::{After, Message, Running, Worker, WorkerError};
-use crate::workflow::{ActivityEntry, AttemptFuture, AttemptSetting};
+use crate::workflow::{ActivityEntry, AttemptSetting};
 
 /// After a stop is asked for, attempts that change the world get this long to say how they ended, which spares a probe.
 const STOP_GRACE: Duration = Duration::from_secs(5);
@@ -24,6 +28,7 @@ impl Worker {
     pub(super) fn start_attempt(&mut self, run: RunId, command: CommandId) {
         let Some((entry, info, input)) = self.find_attempt(run, command) else { return };
         self.forget_progress(run, command);
+        let span = self.span(&info, false);
         let setting = self.setting(info.attempt);
         let (sender, number, hook) = (self.sender.clone(), info.attempt.number, self.options.hook.clone());
         let attempt = async move {
@@ -31,11 +36,11 @@ impl Worker {
             let before = hook.as_ref().map_or(Before::Proceed, |hook| hook.before(&info));
             let result = match before {
                 Before::Fail(error) => Err(error),
-                Before::Proceed => settle(make()).await,
+                Before::Proceed => guarded(make).await,
                 Before::Repeat => {
                     // The first result is what a repeat must not depend on.
-                    drop(settle(make()).await);
-                    settle(make()).await
+                    drop(guarded(make).await);
+                    guarded(make).await
                 }
             };
             let result = match &hook {
@@ -45,23 +50,26 @@ impl Worker {
             // A worker that is gone learns of it by a probe when it comes back.
             let _ = sender.send(Message::AttemptEnded { run, command, number, result });
         };
-        let task = tokio::spawn(attempt).abort_handle();
+        let task = tokio::spawn(attempt.instrument(span)).abort_handle();
         self.watch_over(run, command, number, false, task);
     }
 
-    /// Looks whether the attempt in doubt took effect.
+    /// Looks whether the attempt in doubt took effect, once it has had its time to settle.
     pub(super) fn start_probe(&mut self, run: RunId, command: CommandId) {
         let Some((entry, info, input)) = self.find_attempt(run, command) else { return };
+        let settles_at = self.runs[&run].machine.as_ref().and_then(|machine| machine.settles_at(command));
+        if let Some(at) = settles_at.filter(|at| *at > self.now) {
+            self.await_probe(run, command, info.attempt.number);
+            return self.deadlines.insert(at, run, command, Due::ProbeRetry);
+        }
+        let span = self.span(&info, true);
         let setting = self.setting(info.attempt);
         let (sender, number) = (self.sender.clone(), info.attempt.number);
         let probe = async move {
-            let result = match (entry.probe)(&input, setting) {
-                Ok(probe) => AssertUnwindSafe(probe).catch_unwind().await.unwrap_or_else(|_| Err(panicked())),
-                Err(e) => Err(unreadable(&e)),
-            };
+            let result = guarded(|| (entry.probe)(&input, setting)).await;
             let _ = sender.send(Message::ProbeEnded { run, command, number, result });
         };
-        let task = tokio::spawn(probe).abort_handle();
+        let task = tokio::spawn(probe.instrument(span)).abort_handle();
         self.watch_over(run, command, number, true, task);
     }
 
@@ -70,12 +78,22 @@ impl Worker {
         let attempt = Attempt { run, command, number: activity.attempt };
         let info = AttemptInfo { attempt, activity: activity.name.clone(), class: activity.class };
         let (name, input) = (activity.name.clone(), activity.input.clone());
+        if oversize::is_placeholder(&input) {
+            self.fail(run, command, attempt.number, oversize::error("the input"));
+            return None;
+        }
         let Some(entry) = self.registry.find_activity(&name) else {
             let message = format!("run {run:#}: this build has no activity {name}\n  next: resume it with a build that has it");
             self.park(run, ParkReason::Unsupported { message });
             return None;
         };
         Some((entry.clone(), info, input))
+    }
+
+    fn span(&self, info: &AttemptInfo, probe: bool) -> tracing::Span {
+        let Attempt { run, number, .. } = info.attempt;
+        let workflow = self.state(run).map(|state| state.workflow.as_str());
+        tracing::info_span!("step", %run, workflow, step = info.activity, attempt = number, probe)
     }
 
     fn setting(&self, attempt: Attempt) -> AttemptSetting {
@@ -145,7 +163,7 @@ impl Worker {
     pub(super) fn extend_heartbeat(&mut self, run: RunId, command: CommandId) {
         let (now, speed) = (self.now, self.clock.speed());
         let Some(driven) = self.runs.get_mut(&run) else { return };
-        let Some(limit) = driven.machine.as_ref().and_then(|machine| machine.options(command).heartbeat) else { return };
+        let Some(limit) = driven.policy(command).limits.heartbeat else { return };
         let Some(running) = driven.attempts.get_mut(&command) else { return };
         let next = now.plus(limit.mul_f64(speed));
         if let Some(before) = running.heartbeat_at.replace(next) {
@@ -189,15 +207,15 @@ impl Worker {
     }
 }
 
-async fn settle(attempt: Result<AttemptFuture, serde_json::Error>) -> Result<Json, ActivityError> {
-    match attempt {
-        Ok(attempt) => AssertUnwindSafe(attempt).catch_unwind().await.unwrap_or_else(|_| Err(panicked())),
-        Err(e) => Err(unreadable(&e)),
-    }
-}
-
-fn panicked() -> ActivityError {
-    ActivityError::unknown("panicked", "the activity panicked; this is a bug in windlass")
+/// Makes an attempt or a probe; after a panic it is unknown how far it came.
+async fn guarded<T, F>(make: impl FnOnce() -> Result<F, serde_json::Error>) -> Result<T, ActivityError>
+where
+    F: Future<Output = Result<T, ActivityError>>,
+{
+    let attempt = AssertUnwindSafe(async { make().map_err(|e| unreadable(&e))?.await });
+    attempt.catch_unwind().await.unwrap_or_else(|panic| {
+        Err(ActivityError::unknown("panicked", format!("the activity panicked: {}", scrub(panic_text(panic.as_ref())))))
+    })
 }
 
 fn unreadable(error: &serde_json::Error) -> ActivityError {

@@ -22,30 +22,40 @@ pub(super) enum Due {
 
 /// The set; entries are removed when they lose their meaning, so it never outgrows what is open.
 #[derive(Default)]
-pub(super) struct Deadlines(BTreeSet<(Timestamp, RunId, CommandId, Due)>);
+pub(super) struct Deadlines {
+    by_time: BTreeSet<(Timestamp, RunId, CommandId, Due)>,
+    by_run: BTreeSet<(RunId, CommandId, Due, Timestamp)>,
+}
 
 impl Deadlines {
     pub(super) fn insert(&mut self, at: Timestamp, run: RunId, command: CommandId, due: Due) {
-        self.0.insert((at, run, command, due));
+        self.by_time.insert((at, run, command, due));
+        self.by_run.insert((run, command, due, at));
     }
 
     pub(super) fn remove(&mut self, at: Timestamp, run: RunId, command: CommandId, due: Due) {
-        self.0.remove(&(at, run, command, due));
+        self.by_time.remove(&(at, run, command, due));
+        self.by_run.remove(&(run, command, due, at));
     }
 
     pub(super) fn next(&self) -> Option<Timestamp> {
-        self.0.first().map(|(at, ..)| *at)
+        self.by_time.first().map(|(at, ..)| *at)
     }
 
     /// Takes one that is due by `now`.
     pub(super) fn pop_due(&mut self, now: Timestamp) -> Option<(RunId, CommandId, Due)> {
-        let first = self.0.first().copied().filter(|(at, ..)| *at <= now)?;
-        self.0.remove(&first);
-        Some((first.1, first.2, first.3))
+        let (at, run, command, due) = self.by_time.first().copied().filter(|(at, ..)| *at <= now)?;
+        self.remove(at, run, command, due);
+        Some((run, command, due))
     }
 
-    /// Forgets what is due for those commands of a run; only done when something is given up, which is rare.
+    /// Forgets what is due for those commands of a run.
     pub(super) fn forget(&mut self, run: RunId, gone: impl Fn(CommandId) -> bool) {
-        self.0.retain(|(_, r, command, _)| *r != run || !gone(*command));
+        let first = (run, CommandId(0), Due::Timer, Timestamp::from_micros(i64::MIN));
+        let of_run = self.by_run.range(first..).take_while(|entry| entry.0 == run);
+        let forgotten: Vec<_> = of_run.filter(|entry| gone(entry.1)).copied().collect();
+        for (run, command, due, at) in forgotten {
+            self.remove(at, run, command, due);
+        }
     }
 }

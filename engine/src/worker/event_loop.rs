@@ -1,19 +1,26 @@
 //! The loop: wait, take in what came, commit once, act.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use crate::event::{Event, NewEvent, ParkReason, Record};
 use crate::ids::{CommandId, RunId};
+use crate::journal::MAX_PAYLOAD_BYTES;
+use crate::oversize;
 use crate::replay::{Command, CommandKind, Mismatch};
 use crate::state::OpenCommand;
 use crate::time::{Clock, Timestamp};
 use crate::worker::barrier;
 use crate::worker::deadlines::Due;
-use crate::worker::{After, Message, Until, Update, Worker, WorkerError, WorkerReport};
+use crate::worker::family::{Unstarted, without_children};
+use crate::worker::{After, Message, Metric, Until, Update, Worker, WorkerError, WorkerReport};
 use crate::workflow::{WorkflowError, WorkflowResult};
 
 /// Taken in before a commit at the most, so that one turn stays short while ten thousand runs knock.
 const TURN_LIMIT: usize = 4096;
+
+/// So many ended runs are kept for the report of a worker that runs until it is stopped.
+const ENDED_KEPT: usize = 64;
 
 impl Worker {
     /// Loads the open runs and drives them until [`super::WorkerOptions::until`] is reached or it is told to stop.
@@ -25,8 +32,10 @@ impl Worker {
         self.load_runs()?;
         self.flush()?;
         while !self.stopping && !self.reached_its_end() {
-            self.wait().await;
+            self.wait().await?;
             self.flush()?;
+            self.answer_callers();
+            self.forget_ended();
         }
         self.wind_down().await?;
         let Self { journal, runs, foreign, .. } = self;
@@ -36,7 +45,7 @@ impl Worker {
     }
 
     /// Waits for something to happen, then takes in everything that has.
-    async fn wait(&mut self) {
+    async fn wait(&mut self) -> Result<(), WorkerError> {
         let due = self.deadlines.next();
         let held_back = !self.after.is_empty();
         let first = tokio::select! {
@@ -47,28 +56,40 @@ impl Worker {
         };
         self.now = self.clock.now();
         if let Some(message) = first {
-            self.take_in(message);
+            self.take_in(message)?;
         }
         for _ in 0..TURN_LIMIT {
             match self.mailbox.try_recv() {
-                Ok(message) => self.take_in(message),
+                Ok(message) => self.take_in(message)?,
                 Err(_) => break,
             }
         }
         while let Some((run, command, due)) = self.deadlines.pop_due(self.now) {
             self.on_due(run, command, due);
         }
+        Ok(())
     }
 
-    fn take_in(&mut self, message: Message) {
+    /// From here on the journal answers for them.
+    fn forget_ended(&mut self) {
+        let surplus = if self.options.until == Until::Stopped { self.ended.len().saturating_sub(ENDED_KEPT) } else { 0 };
+        for run in self.ended.drain(..surplus) {
+            self.runs.remove(&run);
+        }
+    }
+
+    fn take_in(&mut self, message: Message) -> Result<(), WorkerError> {
         match message {
             Message::AttemptEnded { run, command, number, result } => self.on_attempt_ended(run, command, number, result),
             Message::ProbeEnded { run, command, number, result } => self.on_probe_ended(run, command, number, result),
             Message::Progress { run, command, text, details } => self.on_progress(run, command, text, details),
-            Message::Request { request, reply } => self.on_request(&request, reply),
+            Message::Request { request, reply } => self.on_request(&request, reply)?,
+            Message::Call { call, reply } => self.on_call(*call, reply),
+            Message::Advance(run) => self.advance(run),
             Message::AskProgress { reply } => self.on_ask_progress(reply),
             Message::Stop => self.stopping = true,
         }
+        Ok(())
     }
 
     fn on_due(&mut self, run: RunId, command: CommandId, due: Due) {
@@ -91,7 +112,10 @@ impl Worker {
         // Acting may need another event on record first (an activity that this build does not have parks its run).
         while !self.batch.is_empty() || self.after.iter().any(|after| !self.is_held_back(after)) {
             if !self.batch.is_empty() {
+                let started = Instant::now();
                 self.journal.append(&self.batch)?;
+                let open_runs = self.runs.len() - self.ended.len();
+                self.measure(Metric::Committed { events: self.batch.len(), duration: started.elapsed(), open_runs });
                 self.announce();
                 // What the disk took is not taken from the time of the attempts that begin now.
                 self.now = self.clock.now();
@@ -102,6 +126,7 @@ impl Worker {
                     continue;
                 }
                 match after {
+                    After::Attempt { run, command } if self.is_child(run, command) => self.start_child(run, command)?,
                     After::Attempt { run, command } => self.start_attempt(run, command),
                     After::Probe { run, command } => self.start_probe(run, command),
                     After::Reply { reply, answer } => {
@@ -127,8 +152,29 @@ impl Worker {
         }
     }
 
-    /// Puts an event into this turn's batch and lets the run take it in.
+    pub(super) fn fits(&self, event: &Event) -> bool {
+        self.journal.stored_bytes(event) <= MAX_PAYLOAD_BYTES
+    }
+
+    /// Puts an event into this turn's batch and lets the run take it in. One that is too large costs only its own run.
     pub(super) fn record(&mut self, run: RunId, event: Event) {
+        let is_park = matches!(event, Event::RunParked { .. });
+        let event = if self.fits(&event) { Some(event) } else { oversize::substitute(event, |event| self.fits(event)) };
+        match event {
+            Some(event) => self.record_fitting(run, event),
+            None if is_park => tracing::error!(%run, "the run is stopped, and the journal has no room to record why"),
+            None => {
+                let what = oversize::error("a name or a held value");
+                let resume = self.registry.program.resume(run);
+                let message = format!("run {run:#}: {what}\n  next: fix the workflow, then {resume} with the new build");
+                self.park_broken(run, Mismatch::unsupported(message));
+            }
+        }
+    }
+
+    fn record_fitting(&mut self, run: RunId, event: Event) {
+        self.observe(run, &event);
+        self.callers.notice(run, &event);
         let Some(driven) = self.runs.get_mut(&run) else { return };
         let Some(seq) = driven.state().map(|state| state.next_seq) else { return };
         let record = Record { global: 0, run, seq, at: self.now, event };
@@ -138,7 +184,12 @@ impl Worker {
                 machine.recorded(&record);
                 Ok(())
             }
-            (Some(machine), _) => machine.apply(record),
+            (Some(machine), _) => {
+                let turn = self.busy.enter(run, &machine.state.workflow);
+                let result = machine.apply(record);
+                self.leave(turn);
+                result
+            }
             (None, Some(state)) => {
                 state.apply(&record);
                 Ok(())
@@ -188,14 +239,22 @@ impl Worker {
             if !asked.approval.as_ref().is_some_and(approved) {
                 let message = format!(
                     "run {run:#}: {} is irreversible and has no recorded approval\n  next: fix the workflow so that it \
-                     passes a gate first, then `windlass resume {run:#}` with the new build",
-                    asked.summary
+                     passes a gate first, then {} with the new build",
+                    asked.summary,
+                    self.registry.program.resume(run)
                 );
                 self.park_broken(run, Mismatch { nondeterminism: false, message });
                 return false;
             }
         }
+        if let CommandKind::Cancel { target } = command.kind {
+            // The child first: if the commit is torn, the parent asks again.
+            self.cancel_child(run, target);
+        }
         self.record(run, command.to_event());
+        if self.runs[&run].machine.is_none() {
+            return false;
+        }
         match &command.kind {
             CommandKind::Activity(_) => self.after.push(After::Attempt { run, command: command.id }),
             CommandKind::Timer { due_at, .. } => self.deadlines.insert(*due_at, run, command.id, Due::Timer),
@@ -209,7 +268,7 @@ impl Worker {
         true
     }
 
-    /// The workflow dropped a command: a wait is broken off, a change of the world is left to finish.
+    /// The workflow dropped a command, or a person overrode it: its attempt is broken off.
     pub(super) fn give_up(&mut self, run: RunId, target: CommandId) {
         let Some(driven) = self.runs.get_mut(&run) else { return };
         driven.attempts.remove(&target);
@@ -237,7 +296,11 @@ impl Worker {
     fn end_run(&mut self, run: RunId, end: WorkflowResult<crate::json::Json>) {
         let cancelling = self.runs[&run].state().is_some_and(|state| state.cancelling);
         let event = match end {
-            Ok(output) => Event::RunCompleted { output },
+            Ok(output) => match self.start_successor(run) {
+                Ok(()) => Event::RunCompleted { output },
+                Err(Unstarted::TooLarge) => oversize::run_failed(),
+                Err(Unstarted::Journal(error)) => return self.park_broken(run, Mismatch::unsupported(error.to_string())),
+            },
             Err(error @ WorkflowError::Cancelled) => Event::RunCancelled { error: error.to_string() },
             Err(error) if cancelling => Event::RunCancelled { error: error.to_string() },
             Err(error) => Event::RunFailed { error: error.to_string() },
@@ -253,6 +316,8 @@ impl Worker {
             // The state stays for the report; the workflow's future is done.
             driven.bare = driven.machine.take().map(|machine| machine.state.clone());
         }
+        self.ended.push_back(run);
+        self.tell_parent(run);
     }
 
     /// Parks a run that this binary can't drive; only another binary can.
@@ -286,13 +351,21 @@ impl Worker {
 
     fn reached_its_end(&self) -> bool {
         let ended = |driven: &super::Driven| {
-            driven.state().is_none_or(|state| state.ended.is_some() || (state.stands_still() && driven.attempts.is_empty()))
+            driven.state().is_none_or(|state| {
+                state.ended.is_some()
+                    || (state.stands_still() && driven.attempts.is_empty())
+                    || without_children(state).is_some_and(|rest| rest.open.is_empty())
+            })
         };
         let settled = |driven: &super::Driven| {
-            driven.attempts.is_empty() && driven.state().is_none_or(crate::state::OpenRun::waits_for_people)
+            driven.attempts.is_empty()
+                && driven.state().is_none_or(|state| {
+                    state.waits_for_people()
+                        || without_children(state).is_some_and(|rest| rest.open.is_empty() || rest.waits_for_people())
+                })
         };
         // What is in the mailbox may begin or move a run.
-        let quiet = self.mailbox.is_empty();
+        let quiet = self.mailbox.is_empty() && !(self.options.awaits_first_run && self.runs.is_empty());
         match self.options.until {
             Until::Stopped => false,
             Until::Ended => quiet && self.runs.values().all(ended),

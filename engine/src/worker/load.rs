@@ -1,6 +1,5 @@
 //! Taking up the runs that an earlier worker left, each at the exact step that it reached.
 
-use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::panic::resume_unwind;
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -8,6 +7,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use crate::event::{Event, ParkReason, Record};
 use crate::ids::{CommandId, RunId};
 use crate::journal::{Journal, JournalError, RunHead};
+use crate::origin::{CHILD, Lineages, Origin};
 use crate::replay::{Ahead, Machine};
 use crate::state::{OpenCommand, OpenRun, Phase};
 use crate::worker::{After, Driven, Worker, WorkerError};
@@ -23,10 +23,18 @@ const PARTS_UNDER_WAY: usize = 16;
 
 impl Worker {
     pub(super) fn load_runs(&mut self) -> Result<(), WorkerError> {
-        for head in self.journal.runs()? {
-            let wanted = self.options.only.is_none_or(|only| only == head.run) && !self.options.leave.contains(&head.run);
-            if !head.ended && wanted {
-                self.load_run(head)?;
+        let mut heads = self.journal.runs()?;
+        self.lineages = Lineages::of(&heads);
+        let options = &self.options;
+        heads
+            .retain(|head| !head.ended && options.only.is_none_or(|only| only == head.run) && !options.leave.contains(&head.run));
+        for head in &heads {
+            self.load_run(*head)?;
+        }
+        // Only now, because a run may reach its children and its successor.
+        for head in &heads {
+            if self.runs.get(&head.run).is_some_and(|driven| driven.machine.is_some()) {
+                self.take_up(head.run);
             }
         }
         Ok(())
@@ -34,17 +42,18 @@ impl Worker {
 
     fn load_run(&mut self, head: RunHead) -> Result<(), WorkerError> {
         let (run, registry, options) = (head.run, self.registry.clone(), self.options.clone());
+        let mut origin = Origin::default();
         let loaded = self.with_history(head, |history| {
+            origin = history.first(|first| Origin::of(&first.event))?;
             let foreign = history.first(|first| is_foreign(first, options.cluster.as_deref()))??;
             Some((!foreign).then(|| Machine::load(history, &registry, options.scrutiny)))
         })?;
-        let driven = |machine, bare| Driven { machine, bare, attempts: BTreeMap::new(), progress: BTreeMap::new() };
+        let driven = |machine, bare| Driven::new(machine, bare, origin);
         match loaded {
             None => {}
             Some(None) => self.foreign.push(run),
             Some(Some(Ok(machine))) => {
                 self.runs.insert(run, driven(Some(machine), None));
-                self.take_up(run);
             }
             Some(Some(Err(mismatch))) => {
                 let state = OpenRun::fold(&self.history(head)?);
@@ -84,8 +93,8 @@ impl Worker {
         let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else { return };
         let replayable_now = matches!(state.parked, Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. }));
         if replayable_now {
-            let reason = Some("this version of windlass can replay the run".to_owned());
-            self.record(run, Event::RunUnparked { by: "windlass".to_owned(), reason });
+            let reason = Some(format!("this version of {} can replay the run", self.options.program));
+            self.record(run, Event::RunUnparked { by: self.options.program.clone(), reason });
         }
         if self.stands_still(run) {
             return;
@@ -112,7 +121,7 @@ impl Worker {
             .iter()
             .filter_map(|(command, open)| match open {
                 OpenCommand::Activity(a) => {
-                    let observes = a.class == crate::activity::Effect::Observe;
+                    let observes = a.class == crate::activity::Effect::Observe || a.name == CHILD;
                     Some((*command, a.phase.clone(), observes, a.class.needs_probe(), a.attempt))
                 }
                 OpenCommand::Timer { .. } | OpenCommand::Signal { .. } | OpenCommand::Gate { .. } => None,

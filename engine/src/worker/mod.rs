@@ -4,89 +4,44 @@
 
 mod attempts;
 mod barrier;
+mod blocking;
+mod calls;
 mod deadlines;
 mod event_loop;
+mod family;
 mod hook;
 mod intake;
 mod load;
+mod metrics;
+mod options;
 mod outcome;
 mod said;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use tokio::sync::{broadcast, mpsc, oneshot};
 
 pub use hook::{AttemptHook, AttemptInfo, Before};
+pub use metrics::Metric;
+pub(crate) use metrics::MetricsHook;
+pub use options::{Until, WorkerOptions};
 
-use crate::context::ActivityOptions;
+use crate::context::{ActivityOptions, Policy};
 use crate::control::{Refusal, Request};
+use crate::embed::{Answer, Call};
 use crate::event::{NewEvent, Record};
 use crate::ids::{CommandId, RunId};
 use crate::journal::{Journal, JournalError};
 use crate::json::Json;
-use crate::mirror::Barrier;
-use crate::replay::{Machine, Scrutiny};
+use crate::origin::{Lineages, Origin};
+use crate::program::Program;
+use crate::replay::Machine;
 use crate::state::OpenRun;
 use crate::time::{Clock, Timestamp};
 use crate::workflow::Registry;
 use deadlines::Deadlines;
 use said::Said;
-
-/// How a worker is set up.
-#[derive(Clone)]
-pub struct WorkerOptions {
-    /// Names the build, for the history: version and revision.
-    pub build: String,
-    /// The machine's name.
-    pub host: String,
-    /// When the worker returns by itself.
-    pub until: Until,
-    /// Drives only runs that are bound to this cluster or to none; `None` drives all.
-    pub cluster: Option<String>,
-    /// Drives only this run; `None` drives all.
-    pub only: Option<RunId>,
-    /// Leaves these runs alone: another journal goes on with them.
-    pub leave: BTreeSet<RunId>,
-    /// The epoch of the cluster's lease that this worker holds, for the history.
-    pub epoch: Option<u64>,
-    /// How closely a workflow is watched for asking differently when replayed.
-    pub scrutiny: Scrutiny,
-    /// What must hold before anything is changed outside.
-    pub barrier: Option<Barrier>,
-    /// Stands between the worker and each attempt, for tests.
-    pub hook: Option<Arc<dyn AttemptHook>>,
-}
-
-impl Default for WorkerOptions {
-    fn default() -> Self {
-        let build = env!("CARGO_PKG_VERSION").to_owned();
-        Self {
-            build,
-            host: "localhost".to_owned(),
-            until: Until::Settled,
-            cluster: None,
-            only: None,
-            leave: BTreeSet::new(),
-            epoch: None,
-            scrutiny: Scrutiny::default(),
-            barrier: None,
-            hook: None,
-        }
-    }
-}
-
-/// When a worker returns by itself.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Until {
-    /// Never; it is told to stop.
-    Stopped,
-    /// When every run that it drives has ended, is parked or paused.
-    Ended,
-    /// When every run that it drives has ended, is parked or paused, or waits at nothing but gates (with their deadlines) and
-    /// signals.
-    Settled,
-}
 
 /// Why a worker stopped before its time. Nothing that was acknowledged is lost.
 #[derive(Debug, thiserror::Error)]
@@ -141,10 +96,16 @@ pub struct WorkerHandle {
 pub struct WorkerGone;
 
 impl WorkerHandle {
-    /// Tells something to a run; returns once it is on disk.
+    /// Tells something to a run; returns once it is on disk. That needs [`Worker::run`] to be running: spawn it first.
     pub async fn tell(&self, request: Request) -> Result<Result<(), Refusal>, WorkerGone> {
         let (reply, answer) = oneshot::channel();
         self.mailbox.send(Message::Request { request, reply }).map_err(|_| WorkerGone)?;
+        answer.await.map_err(|_| WorkerGone)
+    }
+
+    pub(crate) async fn call(&self, call: Call) -> Result<Answer, WorkerGone> {
+        let (reply, answer) = oneshot::channel();
+        self.mailbox.send(Message::Call { call: Box::new(call), reply }).map_err(|_| WorkerGone)?;
         answer.await.map_err(|_| WorkerGone)
     }
 
@@ -167,7 +128,7 @@ impl WorkerHandle {
     }
 }
 
-/// Drives the runs of one journal.
+/// Drives the runs of one journal. [`Engine`](crate::Engine) sets one up and runs it for you.
 pub struct Worker {
     journal: Box<dyn Journal>,
     registry: Arc<Registry>,
@@ -187,6 +148,12 @@ pub struct Worker {
     /// The time of this turn.
     now: Timestamp,
     stopping: bool,
+    /// The ended runs among `runs`, oldest first.
+    ended: VecDeque<RunId>,
+    lineages: Lineages,
+    callers: calls::Callers,
+    busy: Arc<blocking::Busy>,
+    metrics: Option<MetricsHook>,
 }
 
 /// How many updates a slow watcher may lag behind.
@@ -194,7 +161,11 @@ const UPDATE_BACKLOG: usize = 4096;
 
 impl Worker {
     /// Sets a worker up on an open journal; [`Worker::run`] starts it.
-    pub fn new(journal: Box<dyn Journal>, registry: Registry, clock: Arc<dyn Clock>, options: WorkerOptions) -> Self {
+    pub fn new(journal: Box<dyn Journal>, mut registry: Registry, clock: Arc<dyn Clock>, options: WorkerOptions) -> Self {
+        if let Err(error) = registry.check() {
+            tracing::error!("{error}");
+        }
+        registry.program = Program::named(&options.program);
         let (sender, mailbox) = mpsc::unbounded_channel();
         let now = clock.now();
         Self {
@@ -212,7 +183,16 @@ impl Worker {
             after: Vec::new(),
             now,
             stopping: false,
+            ended: VecDeque::new(),
+            lineages: Lineages::default(),
+            callers: calls::Callers::default(),
+            busy: Arc::default(),
+            metrics: None,
         }
+    }
+
+    fn state(&self, run: RunId) -> Option<&OpenRun> {
+        self.runs.get(&run)?.state()
     }
 
     /// A handle that talks to this worker.
@@ -224,7 +204,7 @@ impl Worker {
 /// What a worker leaves behind.
 #[derive(Debug)]
 pub struct WorkerReport {
-    /// The runs that it drove, as they stand; finished ones too.
+    /// The runs that it drove, as they stand; ended ones too, but with [`Until::Stopped`] only the last 64 of those.
     pub runs: Vec<OpenRun>,
     /// Open runs that it left alone because they are bound to another cluster.
     pub foreign: Vec<RunId>,
@@ -236,18 +216,27 @@ struct Driven {
     machine: Option<Machine>,
     /// The state, when there is no machine to hold it.
     bare: Option<OpenRun>,
+    origin: Origin,
     attempts: BTreeMap<CommandId, Running>,
     progress: BTreeMap<CommandId, Said>,
 }
 
 impl Driven {
+    fn new(machine: Option<Machine>, bare: Option<OpenRun>, origin: Origin) -> Self {
+        Self { machine, bare, origin, attempts: BTreeMap::new(), progress: BTreeMap::new() }
+    }
+
+    fn policy(&self, command: CommandId) -> Policy {
+        self.machine.as_ref().map(|machine| machine.options(command)).unwrap_or_default()
+    }
+
     fn state(&self) -> Option<&OpenRun> {
         self.machine.as_ref().map(|machine| &machine.state).or(self.bare.as_ref())
     }
 
     /// How an attempt is bounded: as the workflow says, unless a person said otherwise; a probe as the workflow says.
     fn options(&self, command: CommandId, probing: bool) -> ActivityOptions {
-        let mut options = self.machine.as_ref().map(|machine| machine.options(command)).unwrap_or_default();
+        let mut options = self.policy(command).limits;
         let set = self.state().and_then(|state| state.activity(command)).and_then(|activity| activity.timeout);
         if let (Some(timeout), false) = (set, probing) {
             options.timeout = timeout;
@@ -284,6 +273,9 @@ enum Message {
     Progress { run: RunId, command: CommandId, text: String, details: Option<Json> },
     Request { request: Request, reply: oneshot::Sender<Result<(), Refusal>> },
     AskProgress { reply: oneshot::Sender<Vec<Progress>> },
+    Call { call: Box<Call>, reply: oneshot::Sender<Answer> },
+    // One run moves another through the mailbox, so that a long chain of them neither recurses nor starves the rest.
+    Advance(RunId),
     Stop,
 }
 

@@ -46,8 +46,7 @@ impl Worker {
         };
         let number = running.number;
         if running.probing {
-            drop(running);
-            self.on_probe_failed(run, command, number, 0, &ActivityError::transient("timed-out", message));
+            self.on_probe_failed(run, command, number, running.probe_failures, &ActivityError::transient("timed-out", message));
             return;
         }
         drop(running);
@@ -58,10 +57,7 @@ impl Worker {
     fn on_failure(&mut self, run: RunId, command: CommandId, number: u32, error: ActivityError) {
         let Some(activity) = self.activity(run, command) else { return };
         match error.kind {
-            FailureKind::Permanent => {
-                self.record(run, Event::ActivityFailed { command, attempt: number, error });
-                self.advance(run);
-            }
+            FailureKind::Permanent => self.fail(run, command, number, error),
             FailureKind::Unknown if activity.class.needs_probe() => {
                 self.record(run, Event::ActivityInDoubt { command, attempt: number, reason: error.message });
                 self.mark_lost_reply(run, command, number);
@@ -71,7 +67,13 @@ impl Worker {
         }
     }
 
-    /// Schedules the next attempt, or parks when they are used up.
+    /// Hands an error to the workflow.
+    pub(super) fn fail(&mut self, run: RunId, command: CommandId, attempt: u32, error: ActivityError) {
+        self.record(run, Event::ActivityFailed { command, attempt, error });
+        self.advance(run);
+    }
+
+    /// Schedules the next attempt, if one is left.
     fn try_again(&mut self, run: RunId, command: CommandId, number: u32, error: ActivityError) {
         let Some(activity) = self.activity(run, command) else { return };
         let failures = activity.failures + 1;
@@ -82,13 +84,14 @@ impl Worker {
                 self.record(run, Event::ActivityRetryScheduled { command, attempt: number, error, due_at });
                 self.deadlines.insert(due_at, run, command, Due::Retry);
             }
+            None if self.runs[&run].policy(command).fails_when_exhausted => self.fail(run, command, number, error),
             None => self.park(run, ParkReason::RetriesExhausted { command, summary, attempts: failures, error }),
         }
     }
 
     fn next_delay(&self, run: RunId, command: CommandId, number: u32, failures: u32, error: &ActivityError) -> Option<Duration> {
         let machine = self.runs.get(&run)?.machine.as_ref()?;
-        let delay = machine.options(command).retry.delay(Attempt { run, command, number }, failures)?;
+        let delay = machine.options(command).limits.retry.delay(Attempt { run, command, number }, failures)?;
         Some(delay.max(Duration::from_secs(error.retry_after_seconds.unwrap_or(0))))
     }
 
@@ -148,20 +151,26 @@ impl Worker {
         self.park(run, ParkReason::InDoubt { command, summary, evidence });
     }
 
-    /// Remembers that the coming probe follows a reply that was lost just now, and keeps the command's place in flight.
+    /// Remembers that the coming probe follows a reply that was lost just now.
     fn mark_lost_reply(&mut self, run: RunId, command: CommandId, number: u32) {
-        let Some(driven) = self.runs.get_mut(&run) else { return };
+        if let Some(waiting) = self.await_probe(run, command, number) {
+            waiting.lost_reply = true;
+        }
+    }
+
+    /// Keeps a command's place in flight until its probe starts.
+    pub(super) fn await_probe(&mut self, run: RunId, command: CommandId, number: u32) -> Option<&mut Running> {
         let waiting = Running {
             number,
             probing: true,
-            lost_reply: true,
+            lost_reply: false,
             probe_failures: 0,
             task: None,
             begun_at: self.now,
             timeout_at: None,
             heartbeat_at: None,
         };
-        driven.attempts.insert(command, waiting);
+        Some(self.runs.get_mut(&run)?.attempts.entry(command).or_insert(waiting))
     }
 
     fn activity(&self, run: RunId, command: CommandId) -> Option<&OpenActivity> {

@@ -1,0 +1,218 @@
+//! The futures behind `ctx.run`, `ctx.call` and `ctx.child`. Each asks when it is first polled.
+
+use std::future::Future;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+
+use super::calls::{Approval, Call};
+use crate::activity::{Activity, Effect};
+use crate::json::Json;
+use crate::replay::{CommandKind, Outcome};
+use crate::retry::RetryPolicy;
+use crate::workflow::{AskedActivity, WorkflowError, WorkflowResult};
+
+/// How the attempts of an activity are bounded. Not journaled: it may change between builds.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub struct ActivityOptions {
+    /// From the begin of an attempt to its end. Default: 120 s.
+    pub timeout: Duration,
+    /// Between two signs of progress. Default: no limit.
+    pub heartbeat: Option<Duration>,
+    /// What happens after a transient failure. Default: 10 attempts within about 15 minutes.
+    pub retry: RetryPolicy,
+}
+
+/// Long enough for one call and its answer on a bad line; waits name their own limit.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Long enough for a request that has just left to arrive, and short enough not to hold up a restart.
+const DEFAULT_SETTLE: Duration = Duration::from_secs(5);
+
+impl Default for ActivityOptions {
+    fn default() -> Self {
+        Self { timeout: DEFAULT_TIMEOUT, heartbeat: None, retry: RetryPolicy::default() }
+    }
+}
+
+/// All that a call says about its attempts.
+#[derive(Clone, Copy)]
+pub(crate) struct Policy {
+    pub(crate) limits: ActivityOptions,
+    pub(crate) settle: Duration,
+    pub(crate) fails_when_exhausted: bool,
+}
+
+impl Default for Policy {
+    fn default() -> Self {
+        Self { limits: ActivityOptions::default(), settle: DEFAULT_SETTLE, fails_when_exhausted: false }
+    }
+}
+
+/// What the calls of all kinds of steps share.
+pub(super) struct Invocation {
+    call: Call,
+    name: &'static str,
+    class: Effect,
+    policy: Policy,
+    approval: Option<String>,
+}
+
+impl Invocation {
+    pub(super) fn new(call: Call, name: &'static str, class: Effect) -> Self {
+        Self { call, name, class, policy: Policy::default(), approval: None }
+    }
+
+    fn poll<O: DeserializeOwned>(
+        &mut self,
+        input: &mut dyn FnMut() -> serde_json::Result<Json>,
+        summary: &dyn Fn() -> String,
+    ) -> Poll<WorkflowResult<O>> {
+        match ready!(self.poll_recorded(input, summary))?.to() {
+            Ok(output) => Poll::Ready(Ok(output)),
+            Err(e) => self.call.violate(format!("the recorded result of {} can't be read by this build: {e}", self.name)),
+        }
+    }
+
+    fn poll_recorded(
+        &mut self,
+        input: &mut dyn FnMut() -> serde_json::Result<Json>,
+        summary: &dyn Fn() -> String,
+    ) -> Poll<WorkflowResult<Json>> {
+        let input = match self.call.id.is_none().then(input).transpose() {
+            Ok(input) => input,
+            Err(e) => return self.call.violate(format!("the input of {} can't be recorded: {e}", self.name)),
+        };
+        let ask = || {
+            CommandKind::Activity(AskedActivity {
+                name: self.name,
+                class: self.class,
+                input: input.unwrap_or_else(Json::null),
+                summary: summary(),
+                approval: self.approval.take(),
+                options: self.policy,
+            })
+        };
+        match self.call.poll(ask) {
+            Poll::Pending => Poll::Pending,
+            Poll::Ready(Outcome::Completed(output)) => Poll::Ready(Ok(output)),
+            Poll::Ready(Outcome::Failed(error)) => Poll::Ready(Err(WorkflowError::Activity { summary: summary(), error })),
+            Poll::Ready(_) => Poll::Ready(Err(WorkflowError::Cancelled)),
+        }
+    }
+}
+
+/// The options of a call. They are not compared in a replay, so they may change between builds.
+macro_rules! options {
+    () => {
+        /// Bounds one attempt, and one probe. An attempt that times out has an unknown end. Default: 120 s.
+        pub fn timeout(mut self, limit: Duration) -> Self {
+            self.invocation.policy.limits.timeout = limit;
+            self
+        }
+
+        /// Bounds the silence between two signs of [progress](crate::ActivityContext::progress). Default: no limit.
+        pub fn heartbeat(mut self, limit: Duration) -> Self {
+            self.invocation.policy.limits.heartbeat = Some(limit);
+            self
+        }
+
+        /// Says how transient failures are tried again. Default: 10 attempts within about 15 minutes.
+        pub fn retry(mut self, policy: RetryPolicy) -> Self {
+            self.invocation.policy.limits.retry = policy;
+            self
+        }
+
+        /// Hands the last error to the workflow when the attempts are used up, so that it can compensate. By default the run parks.
+        ///
+        /// A step of [`Effect::Once`] whose probe can't tell parks all the same: it may have taken effect.
+        pub fn fail_when_exhausted(mut self) -> Self {
+            self.invocation.policy.fails_when_exhausted = true;
+            self
+        }
+
+        /// How long an attempt in doubt is left alone before it is probed; restarts don't start this time over. Make it longer than the
+        /// other side can take to carry out a request. Default: 5 s.
+        pub fn settle(mut self, time: Duration) -> Self {
+            self.invocation.policy.settle = time;
+            self
+        }
+
+        /// Names the approval that permits it; a step of [`Effect::Irreversible`] does not run without.
+        pub fn approved(mut self, approval: &Approval) -> Self {
+            self.invocation.approval = Some(approval.gate.clone());
+            self
+        }
+    };
+}
+
+/// A running activity; awaiting it gives its output.
+#[must_use = "an activity runs only when it is awaited"]
+pub struct ActivityCall<A: Activity> {
+    pub(super) invocation: Invocation,
+    pub(super) activity: A,
+}
+
+impl<A: Activity> ActivityCall<A> {
+    options!();
+}
+
+impl<A: Activity> Unpin for ActivityCall<A> {}
+
+impl<A: Activity> Future for ActivityCall<A> {
+    type Output = WorkflowResult<A::Output>;
+
+    fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
+        let Self { invocation, activity } = self.get_mut();
+        invocation.poll(&mut || Json::of(activity), &|| activity.summary())
+    }
+}
+
+/// A running step; awaiting it gives its output.
+#[must_use = "a step runs only when it is awaited"]
+pub struct StepCall<O> {
+    invocation: Invocation,
+    /// Until it is asked for.
+    input: Option<serde_json::Result<Json>>,
+    summary: Option<String>,
+    output: PhantomData<fn() -> O>,
+}
+
+impl<O> StepCall<O> {
+    pub(super) fn new(invocation: Invocation, input: serde_json::Result<Json>) -> Self {
+        Self { invocation, input: Some(input), summary: None, output: PhantomData }
+    }
+
+    options!();
+
+    /// Says what it does, for the history and for errors: `charge 10 EUR`. Default: the step's name.
+    pub fn summary(mut self, text: impl Into<String>) -> Self {
+        self.summary = Some(text.into());
+        self
+    }
+}
+
+impl<O: DeserializeOwned> Future for StepCall<O> {
+    type Output = WorkflowResult<O>;
+
+    fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
+        let Self { invocation, input, summary, .. } = self.get_mut();
+        let summary = summary.as_deref().unwrap_or(invocation.name);
+        invocation.poll(&mut || input.take().unwrap_or_else(|| Ok(Json::null())), &|| summary.to_owned())
+    }
+}
+
+/// A running child workflow; awaiting it gives its result.
+#[must_use = "a child starts only when it is awaited"]
+pub struct ChildCall<O>(pub(super) StepCall<O>);
+
+impl<O: DeserializeOwned> Future for ChildCall<O> {
+    type Output = WorkflowResult<O>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        Pin::new(&mut self.0).poll(cx)
+    }
+}

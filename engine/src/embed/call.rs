@@ -1,0 +1,151 @@
+//! What a client asks, in one form for a worker in this process, a worker behind the socket, and a journal without a worker.
+
+use std::ops::ControlFlow;
+
+use serde::{Deserialize, Serialize};
+
+use super::{EngineError, Filter, RunError};
+use crate::control::{Refusal, Request};
+use crate::event::Record;
+use crate::ids::RunId;
+use crate::journal::{Journal, JournalError};
+use crate::json::Json;
+use crate::origin::{Lineages, NewRun, Origin, successor};
+use crate::state::{OpenCommand, OpenRun, RunEnd};
+use crate::time::Timestamp;
+
+/// A run stands for the newest one that continues it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Call {
+    /// Gives whether it is new. With `again`, a run that has ended is followed by another.
+    Start {
+        run: RunId,
+        new: NewRun,
+        again: bool,
+    },
+    Tell(Request),
+    /// Gives a [`Standing`], or none if no worker drives the run there.
+    Wait {
+        run: RunId,
+        goal: Goal,
+    },
+    Query {
+        run: RunId,
+        name: String,
+    },
+    Prune(Timestamp),
+    Read(Read),
+}
+
+pub(crate) type Answer = Result<Json, EngineError>;
+
+pub(crate) fn reply(value: &impl Serialize) -> Answer {
+    Ok(Json::of(value)?)
+}
+
+/// The id of the run to create, if there is one to create.
+pub(crate) fn to_start(run: RunId, found: Option<&Stored>, again: bool) -> Option<RunId> {
+    match found {
+        None => Some(run),
+        Some(found) => (again && found.state.ended.is_some()).then(|| successor(run)),
+    }
+}
+
+/// What is waited for.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Goal {
+    End,
+    Gate(String),
+}
+
+/// How a wait ends: with the run's result or the gate's text, or without.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Standing(pub(super) Result<Json, RunError>);
+
+impl Standing {
+    /// None while the run is on its way.
+    pub(crate) fn of(state: &OpenRun, goal: &Goal) -> Option<Self> {
+        Some(Self(match (&state.ended, &state.parked, goal) {
+            (Some(RunEnd::Completed(output)), _, Goal::End) => Ok(output.clone()),
+            (Some(RunEnd::Completed(_)), _, Goal::Gate(_)) => Err(RunError::Engine(Refusal::RunEnded { run: state.run }.into())),
+            (Some(RunEnd::Failed(error)), ..) => Err(RunError::Failed(error.clone())),
+            (Some(RunEnd::Cancelled(error)), ..) => Err(RunError::Cancelled(error.clone())),
+            (None, Some(why), _) => Err(RunError::Parked(why.clone())),
+            (None, None, Goal::End) => return None,
+            (None, None, Goal::Gate(name)) => state.open.values().find_map(|open| {
+                let OpenCommand::Gate { gate, text, .. } = open else { return None };
+                (gate == name).then(|| Ok(reply(text)?))
+            })?,
+        }))
+    }
+}
+
+/// What the journal alone answers.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Read {
+    /// Gives the ids of all runs that were not continued, newest first.
+    Runs { only_open: bool },
+    /// Gives the summaries of those that exist and match.
+    Summaries { runs: Vec<RunId>, filter: Filter },
+    /// Gives the fields of each record.
+    History(RunId),
+}
+
+impl Read {
+    pub(crate) fn answer(self, journal: &mut dyn Journal, lineages: &Lineages) -> Answer {
+        match self {
+            Self::Runs { only_open } => {
+                let runs = journal.runs()?.into_iter().rev().filter(|head| !(only_open && head.ended)).map(|head| head.run);
+                reply(&runs.filter(|run| lineages.newest(*run) == *run).collect::<Vec<_>>())
+            }
+            Self::Summaries { runs, filter } => {
+                let mut found = Vec::new();
+                for run in runs {
+                    let stored = Stored::read_if(journal, lineages.newest(run), &|first| filter.matches_start(first))?;
+                    found.extend(stored.and_then(|stored| filter.summary(stored)));
+                }
+                reply(&found)
+            }
+            Self::History(run) => {
+                let records = history(journal, lineages.newest(run))?.into_iter();
+                reply(&records.map(|Record { global, run, seq, at, event }| (global, run, seq, at, event)).collect::<Vec<_>>())
+            }
+        }
+    }
+}
+
+/// A run as its history has it.
+pub(crate) struct Stored {
+    pub(crate) state: OpenRun,
+    pub(crate) origin: Origin,
+}
+
+impl Stored {
+    pub(crate) fn read(journal: &mut dyn Journal, run: RunId) -> Result<Option<Self>, JournalError> {
+        Self::read_if(journal, run, &|_| true)
+    }
+
+    /// Reads past the first record only if the run is wanted as it stands there.
+    fn read_if(journal: &mut dyn Journal, run: RunId, wanted: &dyn Fn(&Self) -> bool) -> Result<Option<Self>, JournalError> {
+        let mut found: Option<Self> = None;
+        journal.replay(run, &mut |record| {
+            match &mut found {
+                Some(found) => found.state.apply(&record),
+                None => {
+                    found = OpenRun::begin(&record).map(|state| Self { state, origin: Origin::of(&record.event) }).filter(wanted)
+                }
+            }
+            if found.is_some() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+        Ok(found)
+    }
+}
+
+pub(crate) fn history(journal: &mut dyn Journal, run: RunId) -> Result<Vec<Record>, EngineError> {
+    let mut records = Vec::new();
+    journal.replay(run, &mut |record| {
+        records.push(record);
+        ControlFlow::Continue(())
+    })?;
+    if records.is_empty() { Err(Refusal::NoSuchRun { run }.into()) } else { Ok(records) }
+}

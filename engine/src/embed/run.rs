@@ -1,0 +1,146 @@
+//! One run, from outside.
+
+use std::marker::PhantomData;
+use std::time::Duration;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::call::Read;
+use super::{Call, Client, EngineError, Filter, Goal, RunError, RunSummary, Standing};
+use crate::control::{Refusal, Request, What};
+use crate::event::Record;
+use crate::ids::{CommandId, RunId};
+use crate::json::Json;
+use crate::view::RunView;
+
+/// How often a wait looks for an engine while none runs.
+const POLL: Duration = Duration::from_millis(500);
+
+/// A run whose result is an `O`; cheap to clone. Dropping it does not end the run.
+///
+/// Whatever it tells the run is durable when the call returns. `by` says who, for the history.
+pub struct RunHandle<O> {
+    client: Client,
+    run: RunId,
+    is_new: bool,
+    output: PhantomData<fn() -> O>,
+}
+
+impl<O> RunHandle<O> {
+    pub(super) fn new(client: Client, run: RunId, is_new: bool) -> Self {
+        Self { client, run, is_new, output: PhantomData }
+    }
+
+    /// The run's id; of a run that continued as new, the first one's.
+    pub fn id(&self) -> RunId {
+        self.run
+    }
+
+    /// Whether the start that gave this handle created the run.
+    pub fn is_new(&self) -> bool {
+        self.is_new
+    }
+
+    /// Waits until the run has ended or is parked; also gives the result of a run that ended long ago.
+    ///
+    /// From another process it waits through restarts of the engine.
+    pub async fn result(&self) -> Result<O, RunError>
+    where
+        O: DeserializeOwned,
+    {
+        self.wait(Goal::End).await
+    }
+
+    /// Waits until the run stands at a gate, and gives the gate's text. It is an error if the run ends or parks first.
+    pub async fn wait_for_gate(&self, gate: &str) -> Result<String, RunError> {
+        self.wait(Goal::Gate(gate.to_owned())).await
+    }
+
+    async fn wait<T: DeserializeOwned>(&self, goal: Goal) -> Result<T, RunError> {
+        loop {
+            if let Some(Standing(reached)) = self.client.call(Call::Wait { run: self.run, goal: goal.clone() }).await? {
+                return Ok(reached?.to().map_err(EngineError::from)?);
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// What the workflow last [published](crate::WorkflowContext::publish) under a name, also after its end. It needs a running engine.
+    pub async fn query<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, EngineError> {
+        self.client.call(Call::Query { run: self.run, name: name.to_owned() }).await
+    }
+
+    /// Where the run stands now: its status, its open gates, why it is parked.
+    pub async fn summary(&self) -> Result<RunSummary, EngineError> {
+        let found = self.client.summaries(&[self.run], &Filter::new()).await?.pop();
+        Ok(found.ok_or(Refusal::NoSuchRun { run: self.run })?)
+    }
+
+    /// The run with all its steps and gates.
+    pub async fn view(&self) -> Result<RunView, EngineError> {
+        Ok(RunView::fold(&self.history().await?).ok_or(Refusal::NoSuchRun { run: self.run })?)
+    }
+
+    /// Every event of the run. [`replay`](fn@crate::replay) tells whether other code could continue it.
+    pub async fn history(&self) -> Result<Vec<Record>, EngineError> {
+        let records: Vec<_> = self.client.call(Call::Read(Read::History(self.run))).await?;
+        Ok(records.into_iter().map(|(global, run, seq, at, event)| Record { global, run, seq, at, event }).collect())
+    }
+
+    /// Sends a [signal](crate::WorkflowContext::signal), which is kept until the workflow asks for it.
+    pub async fn signal<T: Serialize + ?Sized>(&self, name: &str, payload: &T) -> Result<(), EngineError> {
+        self.tell(What::Signal { signal: name.to_owned(), payload: Json::of(payload)? }, &self.client.program, None).await
+    }
+
+    /// Approves a gate. It is refused unless the gate is open: see [`wait_for_gate`](Self::wait_for_gate).
+    pub async fn approve(&self, gate: &str, by: &str) -> Result<(), EngineError> {
+        self.tell(What::Approve { gate: gate.to_owned(), in_advance: false, seen: None, plan: None }, by, None).await
+    }
+
+    /// Rejects an open gate: the workflow gets [`WorkflowError::Rejected`](crate::WorkflowError::Rejected).
+    pub async fn reject(&self, gate: &str, by: &str, reason: &str) -> Result<(), EngineError> {
+        self.tell(What::Reject { gate: gate.to_owned() }, by, Some(reason)).await
+    }
+
+    /// Asks the run to end: the workflow gets [`WorkflowError::Cancelled`](crate::WorkflowError::Cancelled), and
+    /// [may clean up](crate::guide#undo-after-a-failure).
+    pub async fn cancel(&self, by: &str) -> Result<(), EngineError> {
+        self.tell(What::Cancel, by, None).await
+    }
+
+    /// Lets a parked run continue: a step gets a new set of attempts, and one in doubt is probed again.
+    pub async fn unpark(&self, by: &str) -> Result<(), EngineError> {
+        self.tell(What::Unpark, by, None).await
+    }
+
+    /// Attests that a step took effect, with this result; [`ParkReason::command`](crate::ParkReason::command) names the step.
+    /// It needs a running engine, which checks the result's type.
+    pub async fn mark_done<T: Serialize + ?Sized>(
+        &self,
+        step: CommandId,
+        output: &T,
+        by: &str,
+        evidence: &str,
+    ) -> Result<(), EngineError> {
+        let what = What::MarkDone { step: step.0.to_string(), evidence: evidence.to_owned(), output: Some(Json::of(output)?) };
+        self.tell(what, by, Some(evidence)).await
+    }
+
+    /// Tells the run anything else: pause, retry, skip, a note, an approval in advance. Pauses and overrides need a reason.
+    pub async fn tell(&self, what: What, by: &str, reason: Option<&str>) -> Result<(), EngineError> {
+        self.client.call(Call::Tell(Request { run: self.run, by: by.to_owned(), reason: reason.map(str::to_owned), what })).await
+    }
+}
+
+impl<O> Clone for RunHandle<O> {
+    fn clone(&self) -> Self {
+        Self::new(self.client.clone(), self.run, self.is_new)
+    }
+}
+
+impl<O> std::fmt::Debug for RunHandle<O> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("RunHandle").field(&self.run).finish()
+    }
+}

@@ -1,0 +1,79 @@
+//! Names a workflow that blocks: all workflows share the worker's thread.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use tracing::span::EnteredSpan;
+
+use crate::ids::RunId;
+use crate::journal::OperationalNote;
+use crate::worker::{Metric, Worker};
+
+/// Workflow code takes microseconds from one command to the next.
+const LIMIT: Duration = Duration::from_millis(500);
+
+/// How often the watchdog looks, and from when on it takes a workflow to hang.
+const PATROL: Duration = Duration::from_secs(2);
+
+const ADVICE: &str = "and every other run with it; move what waits or computes into a step";
+
+/// The workflow whose code runs at this moment.
+#[derive(Default)]
+pub(super) struct Busy(Mutex<Current>);
+
+#[derive(Default)]
+struct Current {
+    workflow: String,
+    since: Option<(RunId, Instant)>,
+}
+
+/// The time from an event to the workflow's next wait.
+pub(super) struct Turn {
+    run: RunId,
+    started: Instant,
+    _span: EnteredSpan,
+}
+
+impl Busy {
+    pub(super) fn enter(&self, run: RunId, workflow: &str) -> Turn {
+        let started = Instant::now();
+        let mut current = self.lock();
+        workflow.clone_into(&mut current.workflow);
+        current.since = Some((run, started));
+        Turn { run, started, _span: tracing::info_span!("run", %run, workflow).entered() }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Current> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Worker {
+    pub(super) fn leave(&mut self, Turn { run, started, .. }: Turn) {
+        self.busy.lock().since = None;
+        let duration = started.elapsed();
+        if duration >= LIMIT {
+            let workflow = self.busy.lock().workflow.clone();
+            let text = format!("workflow {workflow} (run {run:#}) blocked its thread for {} ms, {ADVICE}", duration.as_millis());
+            tracing::warn!("{text}");
+            self.journal.note(OperationalNote { run, at: self.now, command: None, text });
+            self.measure(Metric::WorkflowBlocked { workflow: &workflow, run, duration });
+        }
+    }
+
+    /// Starts a thread that names a workflow which does not come back at all. It ends with the worker.
+    pub(crate) fn start_watchdog(&self) -> std::io::Result<()> {
+        let (busy, logs) = (Arc::downgrade(&self.busy), tracing::dispatcher::get_default(Clone::clone));
+        let patrol = move || {
+            while let Some(busy) = busy.upgrade() {
+                std::thread::sleep(PATROL);
+                let mut current = busy.lock();
+                if let Some((run, _)) = current.since.take_if(|(_, since)| since.elapsed() >= PATROL) {
+                    let say = || tracing::error!("workflow {} (run {run:#}) is blocking its thread, {ADVICE}", current.workflow);
+                    tracing::dispatcher::with_default(&logs, say);
+                }
+            }
+        };
+        std::thread::Builder::new().name("windlass-watchdog".to_owned()).spawn(patrol).map(drop)
+    }
+}

@@ -1,0 +1,124 @@
+//! The worker's side of a [`Client`](crate::Client). Changes join the turn's commit; every answer is given after it.
+
+use std::collections::HashMap;
+
+use tokio::sync::oneshot::Sender;
+
+use crate::control::{Refusal, Request};
+use crate::embed::{Answer, Call, EngineError, Goal, Standing, Stored, history, reply, to_start};
+use crate::event::Event;
+use crate::ids::RunId;
+use crate::journal::JournalError;
+use crate::origin::{Lineages, NewRun};
+use crate::replay::{Machine, Scrutiny};
+use crate::time::Timestamp;
+use crate::worker::Worker;
+
+/// Those who wait for an answer.
+#[derive(Default)]
+pub(super) struct Callers {
+    decided: Vec<(Answer, Sender<Answer>)>,
+    reading: Vec<(Call, Sender<Answer>)>,
+    waiting: HashMap<RunId, Vec<(Goal, Sender<Answer>)>>,
+}
+
+impl Callers {
+    /// Those who wait for a run look again after an event that may concern them.
+    pub(super) fn notice(&mut self, run: RunId, event: &Event) {
+        if event.ends_run() || matches!(event, Event::RunParked { .. } | Event::GateOpened { .. }) {
+            let woken = self.waiting.remove(&run).into_iter().flatten();
+            self.reading.extend(woken.map(|(goal, caller)| (Call::Wait { run, goal }, caller)));
+        }
+    }
+}
+
+impl Worker {
+    pub(super) fn on_call(&mut self, call: Call, caller: Sender<Answer>) {
+        match call {
+            _ if self.stopping => self.callers.decided.push((Err(EngineError::Stopped), caller)),
+            Call::Start { .. } | Call::Tell(_) => {
+                let answer = self.answer(call);
+                self.callers.decided.push((answer, caller));
+            }
+            Call::Wait { .. } | Call::Query { .. } | Call::Prune(_) | Call::Read(_) => self.callers.reading.push((call, caller)),
+        }
+    }
+
+    /// A caller may have gone, so answers that can't be sent are dropped.
+    pub(super) fn answer_callers(&mut self) {
+        for (answer, caller) in self.callers.decided.drain(..) {
+            let _ = caller.send(answer);
+        }
+        let mut reading = std::mem::take(&mut self.callers.reading);
+        // Whoever waits for a run gets its result before it is pruned.
+        reading.sort_by_key(|(call, _)| matches!(call, Call::Prune(_)));
+        for (call, caller) in reading {
+            if let Call::Wait { run, goal } = &call
+                && let Some(state) = self.state(self.lineages.newest(*run))
+                && Standing::of(state, goal).is_none()
+            {
+                let waiting = self.callers.waiting.entry(state.run).or_default();
+                waiting.retain(|(_, caller)| !caller.is_closed());
+                waiting.push((goal.clone(), caller));
+            } else {
+                let _ = caller.send(self.answer(call));
+            }
+        }
+    }
+
+    fn answer(&mut self, call: Call) -> Answer {
+        match call {
+            Call::Start { run, new, again } => reply(&self.start(self.lineages.newest(run), new, again)?),
+            Call::Tell(request) => reply(&self.obey(&Request { run: self.lineages.newest(request.run), ..request })??),
+            Call::Wait { run, goal } => {
+                let found = self.find(self.lineages.newest(run))?.ok_or(Refusal::NoSuchRun { run })?;
+                reply(&Standing::of(&found.state, &goal))
+            }
+            Call::Query { run, name } => self.query(self.lineages.newest(run), &name),
+            Call::Prune(ended_before) => self.prune(ended_before),
+            Call::Read(read) => read.answer(self.journal.as_mut(), &self.lineages),
+        }
+    }
+
+    /// A run as it stands, from memory or else from the journal.
+    pub(super) fn find(&mut self, run: RunId) -> Result<Option<Stored>, JournalError> {
+        match self.runs.get(&run) {
+            Some(driven) => Ok(driven.state().map(|state| Stored { state: state.clone(), origin: driven.origin.clone() })),
+            None => Stored::read(self.journal.as_mut(), run),
+        }
+    }
+
+    /// Whether the run is new.
+    fn start(&mut self, run: RunId, new: NewRun, again: bool) -> Result<bool, EngineError> {
+        self.options.awaits_first_run = false;
+        let Some(run) = to_start(run, self.find(run)?.as_ref(), again) else { return Ok(false) };
+        if self.registry.revision(&new.workflow).is_none() {
+            return Err(Refusal::NoSuchWorkflow { workflow: new.workflow }.into());
+        }
+        let started = new.started(&self.options.build, None);
+        self.refuse_too_large(&started)?;
+        self.create(run, started);
+        self.advance(run);
+        Ok(true)
+    }
+
+    fn query(&mut self, run: RunId, name: &str) -> Answer {
+        let published = |machine: &Machine| machine.shared.lock().published.get(name).cloned();
+        let value = if let Some(machine) = self.runs.get(&run).and_then(|driven| driven.machine.as_ref()) {
+            published(machine)
+        } else {
+            let replayed = Machine::load(history(self.journal.as_mut(), run)?, &self.registry, Scrutiny::Once);
+            published(&replayed.map_err(|mismatch| EngineError::Replay(mismatch.message))?)
+        };
+        reply(&value.transpose().map_err(EngineError::Value)?)
+    }
+
+    fn prune(&mut self, ended_before: Timestamp) -> Answer {
+        for run in self.ended.drain(..) {
+            self.runs.remove(&run);
+        }
+        let pruned = self.journal.prune(ended_before);
+        self.lineages = Lineages::of(&self.journal.runs()?);
+        reply(&pruned?)
+    }
+}

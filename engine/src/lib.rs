@@ -1,8 +1,8 @@
-//! An event-sourced workflow engine: workflows are deterministic async functions, each command they give is journaled
-//! before it acts, and a run that was cut off replays to the exact step and goes on.
-//!
-//! The engine knows no Kubernetes, reads no clock and no entropy of its own, and keeps one promise above all: an event
-//! that was acknowledged survives a power cut.
+//! [guide]: crate::guide
+#![doc = include_str!("../README.md")]
+
+#[doc = include_str!("../GUIDE.md")]
+pub mod guide {}
 
 mod activity;
 pub mod archive;

@@ -132,7 +132,7 @@ impl Stored {
             match &mut found {
                 Some(found) => found.state.apply(&record),
                 None => {
-                    found = OpenRun::begin(&record).map(|state| Self { state, origin: Origin::of(&record.event) }).filter(wanted)
+                    found = OpenRun::begin(&record).map(|state| Self { state, origin: Origin::of(&record.event) }).filter(wanted);
                 }
             }
             if found.is_some() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }

@@ -216,7 +216,7 @@ impl Bench {
             world: self.world.clone(),
             clock: self.clock.clone(),
             begun: self.begun,
-            registry: self.registry.clone().workflow(name, 2, function),
+            registry: self.registry.clone().workflow(name, 1, function),
             crash_at: None,
         }
     }

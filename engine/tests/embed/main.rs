@@ -1,0 +1,12 @@
+//! The engine as a program that embeds it uses it.
+
+mod changes;
+mod family;
+mod front_door;
+mod outside;
+mod released;
+mod rig;
+mod schedules;
+mod steps;
+mod storm;
+mod watching;

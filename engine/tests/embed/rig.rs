@@ -1,0 +1,74 @@
+//! An engine on a journal in memory and a paused clock.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use windlass_engine::journal::MemoryJournal;
+use windlass_engine::{Effect, Engine, EngineBuilder, Registry, StepDef, Timestamp, TokioClock, WorkflowDef};
+
+pub const HOUR: Duration = Duration::from_secs(3600);
+
+/// The workflow under test.
+pub const FLOW: WorkflowDef<u32, u32> = WorkflowDef::new("flow", 1);
+
+/// Writes its input into [`Rig::said`].
+pub const SAY: StepDef<String, ()> = StepDef::new("say", Effect::Declare);
+
+#[derive(Default)]
+pub struct Lines(Mutex<Vec<String>>);
+
+impl Lines {
+    pub fn push(&self, line: impl Into<String>) {
+        self.0.lock().expect("no test panics with the lock").push(line.into());
+    }
+
+    pub fn all(&self) -> Vec<String> {
+        self.0.lock().expect("no test panics with the lock").clone()
+    }
+}
+
+pub struct Rig {
+    pub journal: MemoryJournal,
+    pub clock: TokioClock,
+    pub said: Arc<Lines>,
+}
+
+impl Rig {
+    pub fn new() -> Self {
+        Self { journal: MemoryJournal::new(), clock: TokioClock::starting_at(Timestamp::default()), said: Arc::default() }
+    }
+
+    pub fn builder(&self, registry: Registry) -> EngineBuilder {
+        let registry = registry.step(&SAY, &self.said, async |cx, text| {
+            cx.world().push(text);
+            Ok(())
+        });
+        Engine::builder(registry).named("shop", "1.2").clock(self.clock.clone())
+    }
+
+    pub async fn open(&self, registry: Registry) -> Engine {
+        self.builder(registry).open_with(self.journal.reopen()).await.expect("the engine opens")
+    }
+
+    /// Shuts an engine down once it is idle, and opens the next.
+    pub async fn restart(&self, engine: Engine, registry: Registry) -> Engine {
+        idle().await;
+        engine.shutdown().await.expect("the engine closes");
+        self.open(registry).await
+    }
+
+    /// What a power cut can leave: every beginning of the journal, torn commits too.
+    pub fn cuts(&self) -> impl Iterator<Item = Self> {
+        let records = self.journal.records();
+        (1..records.len()).map(move |count| Self {
+            journal: MemoryJournal::truncated(&records, count),
+            clock: TokioClock::starting_at(records[count - 1].at),
+            said: Arc::default(),
+        })
+    }
+}
+
+/// A paused clock moves only when every task waits.
+pub async fn idle() {
+    tokio::time::sleep(Duration::from_millis(1)).await;
+}

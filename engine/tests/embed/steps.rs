@@ -1,0 +1,183 @@
+//! How steps end: too large, exhausted, in doubt, cancelled.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use windlass_engine::control::Refusal;
+use windlass_engine::journal::MAX_PAYLOAD_BYTES;
+use windlass_engine::{
+    ActivityError, Clock as _, Effect, EngineError, Gate, ParkReason, Probe, Registry, RetryPolicy, RunError, StepDef,
+    WorkflowDef, WorkflowError,
+};
+
+use crate::rig::{FLOW, HOUR, Rig, SAY, idle};
+
+const STEP: StepDef<u32, String> = StepDef::new("step", Effect::Declare);
+const CHARGE: StepDef<(), u32> = StepDef::new("charge", Effect::Once);
+
+fn large() -> String {
+    "x".repeat(MAX_PAYLOAD_BYTES - 20)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_value_fails_its_step_and_the_run_replays() {
+    let registry = Registry::new()
+        .step(
+            &STEP,
+            &Arc::new(()),
+            async |_, case| if case == 0 { Ok(large()) } else { Err(ActivityError::permanent("wordy", large())) },
+        )
+        .define(&FLOW, async |ctx, case| {
+            let result = if case == 2 { ctx.call(&SAY, large()).await } else { ctx.call(&STEP, case).await.map(drop) };
+            ctx.sleep(HOUR).await?;
+            let Err(WorkflowError::Activity { error, .. }) = result else { return Ok(0) };
+            Err(WorkflowError::Failed(error.code))
+        });
+    for (case, code) in (0..).zip(["too-large", "wordy", "too-large"]) {
+        let rig = Rig::new();
+        let engine = rig.open(registry.clone()).await;
+        engine.start(&FLOW, "a", case).await.unwrap();
+        let engine = rig.restart(engine, registry.clone()).await;
+        assert_eq!(engine.start(&FLOW, "a", case).await.unwrap().result().await, Err(RunError::Failed(code.to_owned())));
+        assert!(rig.said.all().is_empty());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_other_large_value_stops_the_worker() {
+    const TEXT: WorkflowDef<String, String> = WorkflowDef::new("text", 1);
+    let registry = Registry::new().define(&TEXT, async |ctx, case| match case.as_str() {
+        "result" => Ok(large()),
+        "hold" => ctx.hold("key", "text", &large()).map(|()| case),
+        "child" => ctx.child(&TEXT, "of child", large()).await,
+        "continue" => ctx.continue_as_new(&TEXT, large()).await,
+        _ => ctx.gate(Gate::new("go", large())).await.map(|_| case),
+    });
+    let engine = Rig::new().open(registry).await;
+    for case in ["result", "hold", "child", "continue"] {
+        let error = engine.start(&TEXT, case, case.to_owned()).await.unwrap().result().await.unwrap_err();
+        assert!(error.to_string().contains("does not fit an event of 4 MiB"), "{case}: {error}");
+    }
+    let run = engine.start(&TEXT, "gate", String::new()).await.unwrap();
+    assert!(run.wait_for_gate("go").await.unwrap().ends_with("(shortened)"));
+    for refused in [run.signal("s", &large()).await, engine.start(&TEXT, "input", large()).await.map(drop)] {
+        assert!(matches!(refused, Err(EngineError::Refused(Refusal::TooLong { .. }))), "{refused:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn used_up_attempts_park_unless_the_workflow_wants_the_error() {
+    let registry = Registry::new()
+        .step(&STEP, &Arc::new(()), async |cx, case| match (case, cx.attempt().number) {
+            (0, 3) => Ok(String::new()),
+            (1, _) => std::future::pending().await,
+            _ => panic!("the shelf is empty"),
+        })
+        .define(&FLOW, async |ctx, case| {
+            let step = ctx.call(&STEP, case).retry(RetryPolicy { attempts: 2, ..RetryPolicy::default() });
+            if case == 0 { step } else { step.fail_when_exhausted() }.await.map(|_| case)
+        });
+    let engine = Rig::new().open(registry).await;
+    let run = engine.start(&FLOW, "0", 0).await.unwrap();
+    assert!(matches!(run.result().await, Err(RunError::Parked(ParkReason::RetriesExhausted { attempts: 2, .. }))));
+    run.unpark("me").await.unwrap();
+    assert_eq!(run.result().await, Ok(0));
+    for (case, error) in [(1, "step: timed out after 2 min"), (2, "step: the activity panicked: the shelf is empty")] {
+        assert_eq!(engine.start(&FLOW, error, case).await.unwrap().result().await, Err(RunError::Failed(error.to_owned())));
+    }
+}
+
+/// A bank that books `takes` after a request, whatever becomes of its sender, and never answers.
+fn slow_bank(rig: &Rig, takes: Duration) -> Registry {
+    let ledger = Arc::new(rig.said.clone());
+    Registry::new()
+        .step(&CHARGE, &ledger, move |cx, ()| {
+            tokio::spawn(async move {
+                cx.sleep(takes).await;
+                cx.world().push(cx.idempotency_key());
+            });
+            std::future::pending()
+        })
+        .probe(&CHARGE, &ledger, async |cx, ()| {
+            let is_booked = cx.world().all().contains(&cx.idempotency_key());
+            Ok(if is_booked {
+                Probe::Happened { output: 1, evidence: "booked".into() }
+            } else {
+                Probe::DidNotHappen("none".into())
+            })
+        })
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_charge_that_lands_just_after_its_timeout_is_not_repeated() {
+    let rig = Rig::new();
+    let bank = slow_bank(&rig, Duration::from_secs(3));
+    let engine = rig.open(bank.define(&FLOW, async |ctx, _| ctx.call(&CHARGE, ()).timeout(Duration::from_secs(2)).await)).await;
+    assert_eq!(engine.start(&FLOW, "a", 0).await.unwrap().result().await, Ok(1));
+    tokio::time::sleep(HOUR).await;
+    assert_eq!(rig.said.all().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn restarts_neither_shorten_nor_prolong_the_time_to_settle() {
+    let rig = Rig::new();
+    let registry = slow_bank(&rig, 5 * HOUR).define(&FLOW, async |ctx, _| ctx.call(&CHARGE, ()).settle(6 * HOUR).await);
+    let mut engine = rig.open(registry.clone()).await;
+    let started = rig.clock.now();
+    engine.start(&FLOW, "a", 0).await.unwrap();
+    for _ in 0..4 {
+        engine = rig.restart(engine, registry.clone()).await;
+        tokio::time::sleep(HOUR).await;
+    }
+    assert_eq!(engine.start(&FLOW, "a", 0).await.unwrap().result().await, Ok(1));
+    assert_eq!(rig.clock.now().since(started).as_secs() / 60, 360);
+    tokio::time::sleep(10 * HOUR).await;
+    assert_eq!(rig.said.all().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_in_doubt_parks_even_if_the_workflow_wants_errors() {
+    let without_probe = Registry::new()
+        .step(&CHARGE, &Arc::new(()), async |_, ()| Err(ActivityError::unknown("lost", "no reply")))
+        .define(&FLOW, async |ctx, _| ctx.call(&CHARGE, ()).fail_when_exhausted().await);
+    let hanging_probe = without_probe.clone().probe(&CHARGE, &Arc::new(()), |_, ()| std::future::pending());
+    for registry in [without_probe, hanging_probe] {
+        let run = Rig::new().open(registry).await.start(&FLOW, "a", 0).await.unwrap();
+        let result = tokio::time::timeout(2 * HOUR, run.result()).await.unwrap();
+        let Err(RunError::Parked(ParkReason::InDoubt { command, .. })) = result else { panic!("{result:?}") };
+        run.mark_done(command, &7, "me", "it is on the statement").await.unwrap();
+        assert_eq!(run.result().await, Ok(7));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn waits_of_different_types_are_joined_and_bounded() {
+    let registry = Registry::new().define(&FLOW, async |ctx, _| {
+        let (number, said) = ctx.join(ctx.timeout(HOUR, ctx.signal("number")), ctx.call(&SAY, "both".to_owned())).await;
+        said.and(number).map(Option::unwrap_or_default)
+    });
+    let engine = Rig::new().open(registry).await;
+    let start = async |key| engine.start(&FLOW, key, 0).await.unwrap();
+    let (told, late, cancelled) = (start("told").await, start("late").await, start("cancelled").await);
+    told.signal("number", &4).await.unwrap();
+    cancelled.cancel("me").await.unwrap();
+    assert_eq!((told.result().await, late.result().await), (Ok(4), Ok(0)));
+    assert!(matches!(cancelled.result().await, Err(RunError::Cancelled(_))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deadline_neither_swallows_a_cancellation_nor_breaks_a_change_off_for_it() {
+    let registry = Registry::new()
+        .step(&CHARGE, &Arc::new(()), async |cx, ()| {
+            cx.sleep(Duration::from_secs(60)).await;
+            Ok(3)
+        })
+        .define(&FLOW, async |ctx, _| {
+            let charged = ctx.timeout(HOUR, ctx.call(&CHARGE, ())).await;
+            Err(WorkflowError::Failed(format!("{charged:?} {:?}", ctx.sleep(HOUR).await)))
+        });
+    let run = Rig::new().open(registry).await.start(&FLOW, "a", 0).await.unwrap();
+    idle().await;
+    run.cancel("me").await.unwrap();
+    assert_eq!(run.result().await, Err(RunError::Cancelled("Ok(Some(3)) Err(Cancelled)".to_owned())));
+}

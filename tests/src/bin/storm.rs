@@ -61,7 +61,7 @@ struct Input {
 
 async fn lines(ctx: WorkflowContext, input: Input) -> WorkflowResult<u64> {
     for step in 0..input.steps {
-        ctx.run(AddLine { line: format!("{} {step}", input.run) }).await?;
+        ctx.run(AddLine { line: format!("{} {step}", input.run) }).settle(std::time::Duration::ZERO).await?;
     }
     Ok(input.steps)
 }

@@ -22,7 +22,7 @@ pub enum Effect {
     Observe,
     /// Brings something to a stated value: run again, the goal is a state and not a keystroke.
     Declare,
-    /// Carries a precondition (uid, resourceVersion) that makes a repeat a no-op: run again.
+    /// Carries a precondition or an [idempotency key](ActivityContext::idempotency_key) that makes a repeat a no-op: run again.
     Guarded,
     /// Must not happen twice: after [time to settle](crate::context::StepCall::settle) it is probed, never simply repeated.
     Once,

@@ -27,6 +27,7 @@ pub struct RetryPolicy {
     /// No delay is longer, jitter aside.
     pub longest: Duration,
     /// How many attempts are made before the run parks, or the step [fails](crate::context::StepCall::fail_when_exhausted).
+    /// An attempt that a crash cut off does not count.
     pub attempts: u32,
 }
 
@@ -34,7 +35,7 @@ pub struct RetryPolicy {
 const JITTER: f64 = 0.1;
 
 impl Default for RetryPolicy {
-    /// Ten attempts over about twenty minutes: rides out a master's reboot, then asks a person.
+    /// Ten attempts over about 15 minutes: enough for a server to reboot.
     fn default() -> Self {
         Self { initial: Duration::from_secs(2), factor: 2.0, longest: Duration::from_secs(300), attempts: 10 }
     }

@@ -55,6 +55,7 @@ type WorkflowFn = Arc<dyn Fn(WorkflowContext, &Json) -> Result<WorkflowFuture, s
 #[derive(Clone)]
 pub(crate) struct WorkflowEntry {
     pub(crate) make: WorkflowFn,
+    pub(crate) check_input: fn(&Json) -> Result<(), serde_json::Error>,
 }
 
 /// A pinned attempt's future with its recorded result.
@@ -127,7 +128,13 @@ impl Registry {
             let run = function(ctx, input.to()?);
             Ok(async move { record_output(&run.await?) }.boxed())
         });
-        if self.workflows.entry(name).or_default().insert(revision, WorkflowEntry { make }).is_some() {
+        if self
+            .workflows
+            .entry(name)
+            .or_default()
+            .insert(revision, WorkflowEntry { make, check_input: |input| input.to::<I>().map(drop) })
+            .is_some()
+        {
             self.mistakes
                 .push(format!("workflow {name} is registered twice with revision {revision}: remove one, or raise its revision"));
         }
@@ -161,7 +168,10 @@ impl Registry {
             let attempt = function(context(&world, setting), input.to()?);
             Ok(async move { record_result(&attempt.await?) }.boxed())
         });
-        let probe: ProbeFn = Arc::new(|_, _| Ok(async { Ok(Probe::CannotTell("this step has no probe".to_owned())) }.boxed()));
+        let probe: ProbeFn = Arc::new(|_, _| {
+            Ok(async { Ok(Probe::CannotTell("it has no probe; add one with Registry::probe, then unpark the run".to_owned())) }
+                .boxed())
+        });
         let entry = ActivityEntry {
             run,
             probe,

@@ -6,9 +6,12 @@ mod steps;
 
 use std::future::Future;
 use std::panic::Location;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
@@ -20,7 +23,7 @@ pub use steps::{ActivityCall, ActivityOptions, ChildCall, StepCall};
 
 use crate::activity::{Activity, Effect};
 use crate::def::{StepDef, WorkflowDef};
-use crate::ids::RunId;
+use crate::ids::{CommandId, RunId};
 use crate::json::Json;
 use crate::origin::{CHILD, Child};
 use crate::replay::{CommandKind, Shared};
@@ -145,24 +148,30 @@ impl WorkflowContext {
         futures::future::join(first, second).await
     }
 
-    /// Waits for a gate, a signal or a child up to a durable limit; `None` when the time is over, and the wait is given up.
+    /// Waits for a future up to a durable limit; `None` when the time is over, and the future is given up.
     ///
-    /// Bound a step that changes something with [`StepCall::timeout`] instead: a step that is given up is not probed.
+    /// It is never given up in the middle of a step of [`Effect::Once`]: that step is waited for, also past the limit.
     #[track_caller]
     pub fn timeout<T, F>(&self, limit: Duration, future: F) -> impl Future<Output = WorkflowResult<Option<T>>> + use<T, F>
     where
         F: Future<Output = WorkflowResult<T>>,
     {
-        let timer = self.sleep(limit).deadline();
-        async move {
-            let mut future = Box::pin(future);
-            match Race::new(&mut future, timer).await {
-                Either::First(result) => result.map(Some),
-                Either::Second(Ok(())) => Ok(None),
-                // The run was cancelled, and the future has something to finish first.
-                Either::Second(Err(_)) => future.await.map(Some),
+        let (shared, mut timer, mut future) = (self.shared.clone(), self.sleep(limit).deadline(), Box::pin(future));
+        let (mut is_over, mut once) = (false, Vec::new());
+        let limited = std::future::poll_fn(move |cx| {
+            let first = shared.lock().next_command;
+            if let Poll::Ready(result) = future.as_mut().poll(cx) {
+                return Poll::Ready(result.map(Some));
             }
-        }
+            // A timer that ends with an error was cancelled with the run, which the future learns itself.
+            is_over |= Pin::new(&mut timer).poll(cx) == Poll::Ready(Ok(()));
+            let inner = shared.lock();
+            once.extend((first..inner.next_command).map(CommandId));
+            once.retain(|id| inner.slots.get(id).is_some_and(|slot| slot.is_once));
+            if is_over && once.is_empty() { Poll::Ready(Ok(None)) } else { Poll::Pending }
+        });
+        // Gives up what is left as soon as it is ready, however long the caller keeps it.
+        limited.fuse()
     }
 
     /// Waits for the first of two futures and gives the other one up. A step that is given up is broken off, and is not probed.

@@ -134,8 +134,8 @@ macro_rules! options {
             self
         }
 
-        /// How long an attempt in doubt is left alone before it is probed; restarts don't start this time over. Make it longer than the
-        /// other side can take to carry out a request. Default: 5 s.
+        /// How long an attempt in doubt is left alone before it is probed, counted from its timeout, its lost reply or the first
+        /// restart after its crash. Make it longer than the other side can take to carry out a request. Default: 5 s.
         pub fn settle(mut self, time: Duration) -> Self {
             self.invocation.policy.settle = time;
             self

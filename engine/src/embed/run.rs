@@ -32,7 +32,7 @@ impl<O> RunHandle<O> {
         Self { client, run, is_new, output: PhantomData }
     }
 
-    /// The run's id; of a run that continued as new, the first one's.
+    /// The run's id; of a run that continued as new, the first one's. Messages have its last eight characters, as `{id:#}` does.
     pub fn id(&self) -> RunId {
         self.run
     }
@@ -53,6 +53,7 @@ impl<O> RunHandle<O> {
     }
 
     /// Waits until the run stands at a gate, and gives the gate's text. It is an error if the run ends or parks first.
+    /// Other gates don't end the wait; [`summary`](Self::summary) lists those that are open.
     pub async fn wait_for_gate(&self, gate: &str) -> Result<String, RunError> {
         self.wait(Goal::Gate(gate.to_owned())).await
     }

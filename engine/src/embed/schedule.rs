@@ -89,6 +89,7 @@ impl Client {
     ///
     /// Each run has the key `NAME@TIME` and the label `schedule`. Runs don't overlap: times that pass while one is open or parked are
     /// left out. Of the times that pass while no engine runs, the first is made up for. A run that fails does not end the schedule.
+    /// A [search](Self::search) shows the schedule itself as a run of the workflow `engine/schedule`.
     pub async fn schedule<I: Serialize, O>(
         &self,
         def: &WorkflowDef<I, O>,

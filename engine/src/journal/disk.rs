@@ -67,15 +67,15 @@ pub struct DiskJournal {
 /// How a journal is opened.
 #[derive(Clone)]
 pub struct JournalOptions {
-    /// The size at which a new segment begins.
+    /// The size at which a new segment begins. Default: 64 MiB.
     pub segment_bytes: u64,
-    /// How many operational notes are kept of each run.
+    /// How many operational notes are kept of each run. Default: 1,000.
     pub notes_per_run: usize,
-    /// How long the store may take to answer before it is given up.
+    /// How long the store may take to answer before it is given up. Default: 10 s.
     pub store_patience: Duration,
-    /// Where runs are replayed from.
+    /// Where runs are replayed from. Default: [`ReplaySource::Cheapest`].
     pub replay_from: ReplaySource,
-    /// Where the journal's files are written, all but the store's.
+    /// Where the journal's files are written, all but the store's. Default: [`FileSystem`].
     pub media: Arc<dyn Media>,
 }
 

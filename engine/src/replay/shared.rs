@@ -26,7 +26,7 @@ pub(crate) struct Inner {
     /// Asked for by the code, not yet matched with the history nor taken for recording.
     pub(crate) asked: VecDeque<Command>,
     pub(crate) slots: BTreeMap<CommandId, Slot>,
-    next_command: u32,
+    pub(crate) next_command: u32,
     last_asked: Option<LastAsked>,
     /// Decisions about gates that are not open yet.
     early_decisions: BTreeMap<String, Outcome>,
@@ -57,6 +57,8 @@ pub(crate) struct Slot {
     pub(crate) wait: Wait,
     /// Where in the source the history says that it was asked for.
     pub(crate) recorded_at: Option<String>,
+    /// Whether it is a step that must not happen twice.
+    pub(crate) is_once: bool,
     /// Since when its attempt is in doubt.
     pub(crate) doubted_at: Option<Timestamp>,
     /// Whether the run was cancelled while it was open.
@@ -124,8 +126,9 @@ impl Inner {
                 return Ok(self.mark(kind, site));
             }
         };
+        let is_once = matches!(&kind, CommandKind::Activity(asked) if asked.class.needs_probe());
         let id = self.mark(kind, site);
-        self.slots.insert(id, Slot { answer, wait, recorded_at: None, doubted_at: None, is_cancelled: false });
+        self.slots.insert(id, Slot { answer, wait, recorded_at: None, is_once, doubted_at: None, is_cancelled: false });
         Ok(id)
     }
 

@@ -92,9 +92,10 @@ impl Worker {
     fn start(&mut self, run: RunId, new: NewRun, again: bool) -> Result<bool, EngineError> {
         self.options.awaits_first_run = false;
         let Some(run) = to_start(run, self.find(run)?.as_ref(), again) else { return Ok(false) };
-        if self.registry.revision(&new.workflow).is_none() {
+        let Some(entry) = self.registry.find_workflow(&new.workflow, new.revision) else {
             return Err(Refusal::NoSuchWorkflow { workflow: new.workflow }.into());
-        }
+        };
+        (entry.check_input)(&new.input).map_err(|error| EngineError::Value(format!("the input of {}: {error}", new.workflow)))?;
         let started = new.started(&self.options.build, None);
         self.refuse_too_large(&started)?;
         self.create(run, started);

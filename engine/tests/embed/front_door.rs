@@ -1,7 +1,7 @@
 //! Keys, results, search and pruning.
 
 use windlass_engine::control::Refusal;
-use windlass_engine::{Clock as _, EngineError, Filter, Gate, Registry, RunError, RunId, RunStatus, WorkflowError};
+use windlass_engine::{Clock as _, EngineError, Filter, Gate, Registry, RunError, RunId, RunStatus, WorkflowDef, WorkflowError};
 
 use crate::rig::{FLOW, HOUR, Rig, SAY, idle};
 
@@ -31,6 +31,8 @@ async fn the_same_key_is_the_same_run_whatever_was_restarted() {
     assert_eq!((again.is_new(), again.result().await), (false, Ok(5)));
     assert_eq!(again.cancel("me").await, Err(Refusal::RunEnded { run: again.id() }.into()));
     assert_eq!(rig.said.all(), ["5"]);
+    let mistyped = engine.start(&WorkflowDef::<_, u32>::new("flow", 1), "b", "five").await;
+    assert!(matches!(mistyped, Err(EngineError::Value(_))), "{mistyped:?}");
     assert!(engine.find(&FLOW, "b").await.unwrap().is_none());
 }
 

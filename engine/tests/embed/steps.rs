@@ -181,3 +181,11 @@ async fn a_deadline_neither_swallows_a_cancellation_nor_breaks_a_change_off_for_
     run.cancel("me").await.unwrap();
     assert_eq!(run.result().await, Err(RunError::Cancelled("Ok(Some(3)) Err(Cancelled)".to_owned())));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_deadline_does_not_abandon_a_charge_in_doubt() {
+    let rig = Rig::new();
+    let registry = slow_bank(&rig, 2 * HOUR)
+        .define(&FLOW, async |ctx, _| Ok(ctx.timeout(HOUR, ctx.call(&CHARGE, ()).settle(3 * HOUR)).await?.unwrap_or(0)));
+    assert_eq!(rig.open(registry).await.start(&FLOW, "a", 0).await.unwrap().result().await, Ok(1));
+}

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::call::Read;
 use super::{Answer, Call, EngineError, Standing, Stored, reply, to_start};
 use crate::control::{Refusal, Request, record_offline};
 use crate::event::{Event, NewEvent};
@@ -70,10 +71,11 @@ impl Directory {
         }
     }
 
-    /// A process that was killed a moment ago may still have its socket, but does not answer.
+    /// One that is stopping, or was killed a moment ago, may still have its socket, but takes no calls.
     async fn has_worker(&self) -> bool {
         let Ok(mut remote) = Remote::connect(&self.path).await else { return false };
-        !matches!(tokio::time::timeout(PATIENCE, remote.progress()).await, Ok(Err(_)))
+        let answer = tokio::time::timeout(PATIENCE, remote.call(Call::Read(Read::Runs { only_open: true }))).await;
+        matches!(answer, Ok(Ok(Ok(_)) | Err(RemoteError::Protocol(_))))
     }
 
     fn call_offline(self, call: Call) -> Answer {

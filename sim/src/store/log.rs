@@ -59,7 +59,7 @@ impl Log {
     }
 
     pub(super) fn push(&mut self, change: Change) {
-        debug_assert_eq!(change.revision, self.revision + 1, "revisions have no gaps");
+        assert_eq!(change.revision, self.revision + 1, "revisions have no gaps");
         self.revision = change.revision;
         self.changes.push_back(Arc::new(change));
         self.compact_to(self.keep);

@@ -22,7 +22,7 @@ use super::media::{FileSystem, Media};
 use super::scan::Scanner;
 use super::segment::{self, Position};
 use super::store::{Limits, Store};
-use super::{Journal, JournalError, LogTail, OperationalNote, Pruned, RecoveryNote, RunHead, private, refuse_newer};
+use super::{Journal, JournalError, LogTail, OperationalNote, Pruned, RecoveryNote, RunHead, newer, private};
 use crate::event::{NewEvent, Record};
 use crate::ids::RunId;
 use crate::time::{Clock, Timestamp};
@@ -119,14 +119,14 @@ impl DiskJournal {
     pub fn open(dir: &Path, clock: &Arc<dyn Clock>, options: JournalOptions) -> Result<Self, JournalError> {
         let JournalOptions { segment_bytes, notes_per_run, store_patience, replay_from, media } = options;
         let log_dir = dir.join("log");
-        refuse_newer(dir)?;
+        let seen = newer::read_unless_newer(dir)?;
         private::check(dir)?;
         create_directories(&log_dir, media.as_ref())?;
         let lock = WorkerLock::take(dir, clock.now())?;
         prune::remove_staged(dir, media.as_ref())?;
         let id = JournalId::ensure(dir)?;
         let Opened { mut log, heads: tail, incarnation: last_recorded, cut } =
-            Log::open(log_dir.clone(), Arc::clone(&media), segment_bytes)?;
+            Log::open_with(log_dir.clone(), Arc::clone(&media), segment_bytes, seen)?;
         let incarnation = lock::next_incarnation(dir, last_recorded, media.as_ref())?;
         log.set_incarnation(incarnation);
         let limits = Limits { notes_per_run, patience: store_patience };

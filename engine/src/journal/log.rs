@@ -62,6 +62,16 @@ pub(crate) struct Durable {
 impl Log {
     /// Opens the log, or creates it, and cuts off what a crash left half-written.
     pub(crate) fn open(log_dir: PathBuf, media: Arc<dyn Media>, segment_bytes: u64) -> Result<Opened, JournalError> {
+        Self::open_with(log_dir, media, segment_bytes, None)
+    }
+
+    /// As [`Log::open`]. `seen` was read before the lock was taken, and is used if the log has not changed since.
+    pub(super) fn open_with(
+        log_dir: PathBuf,
+        media: Arc<dyn Media>,
+        segment_bytes: u64,
+        seen: Option<Tail>,
+    ) -> Result<Opened, JournalError> {
         let segments = segment::list(&log_dir)?;
         if let Some((gap, _)) = (1..).zip(&segments).find(|(want, have)| want != *have) {
             return Err(JournalError::Corrupt {
@@ -76,7 +86,7 @@ impl Log {
         };
         // A worker may have died between creating or removing a segment and syncing its name.
         media.sync_dir(&log_dir).map_err(|source| JournalError::SyncFailed { path: log_dir.clone(), source })?;
-        let mut tail = Tail::read(log_dir.clone(), last)?;
+        let mut tail = seen.filter(|seen| seen.is_current(last)).map_or_else(|| Tail::read(log_dir.clone(), last), Ok)?;
         let mut cut = None;
         if tail.scan.position().offset == 0 {
             // The header never became whole: forget the file. The segment before it had been synced as a whole.
@@ -273,11 +283,11 @@ fn create_segment(
 }
 
 /// The last segment, read to its end.
-struct Tail {
+pub(super) struct Tail {
     scan: Scanner,
     heads: Heads,
-    /// Where the last record begins, and its incarnation.
-    last: Option<(Position, u32)>,
+    /// Where the last record begins, and its header.
+    last: Option<(Position, FrameHeader)>,
     /// Where the last commit begins, or the header if there is none: nothing was written later that proves it synced.
     unproven_from: u64,
     log_dir: PathBuf,
@@ -285,19 +295,42 @@ struct Tail {
 
 impl Tail {
     fn read(log_dir: PathBuf, segment: u64) -> Result<Self, JournalError> {
+        Self::read_with(log_dir, segment, |_| Ok(()))
+    }
+
+    /// Reads a segment, and lets `check` refuse each record.
+    pub(super) fn read_with(
+        log_dir: PathBuf,
+        segment: u64,
+        mut check: impl FnMut(&Scanner) -> Result<(), JournalError>,
+    ) -> Result<Self, JournalError> {
         let mut scan = Scanner::new(log_dir.clone(), Position { segment, offset: 0 });
         let (mut heads, mut last) = (Heads::default(), None);
         let (mut commit, mut unproven_from) = (None, 0);
         while scan.advance()? {
+            check(&scan)?;
             if let Some(header) = scan.header() {
                 heads.absorb(header, scan.begins()).map_err(|detail| scan.damage_here(detail))?;
-                last = Some((scan.begins(), header.incarnation));
+                last = Some((scan.begins(), *header));
                 if commit.replace(header.commit) != Some(header.commit) {
                     unproven_from = scan.begins().offset;
                 }
             }
         }
         Ok(Self { scan, heads, last, unproven_from, log_dir })
+    }
+
+    /// Whether the log still ends, cleanly, with the same record. Its header has the hash of the one before, and so of all.
+    fn is_current(&self, last_segment: u64) -> bool {
+        let Some((at, header)) = self.last else { return false };
+        let mut again = Scanner::new(self.log_dir.clone(), at);
+        at.segment == last_segment
+            && self.scan.torn().is_none()
+            && matches!(again.advance(), Ok(true))
+            && again.header() == Some(&header)
+            && matches!(again.advance(), Ok(false))
+            && again.torn().is_none()
+            && again.position() == self.scan.position()
     }
 
     /// The bytes from [`Tail::unproven_from`] to the end of what is good.
@@ -338,7 +371,7 @@ fn last_incarnation(log_dir: &Path, tail: &Tail) -> Result<u32, JournalError> {
         segment -= 1;
         last = Tail::read(log_dir.to_owned(), segment)?.last;
     }
-    Ok(last.map_or(0, |(_, incarnation)| incarnation))
+    Ok(last.map_or(0, |(_, header)| header.incarnation))
 }
 
 #[cfg(test)]

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use super::JournalError;
 use super::frame;
-use super::scan::Scanner;
-use super::segment::{self, Position};
+use super::log::Tail;
+use super::segment;
 
 /// Refuses a journal that a newer windlass wrote; one that is not there is not. Takes no lock and changes nothing.
 ///
@@ -16,30 +16,31 @@ use super::segment::{self, Position};
 /// # Errors
 /// [`JournalError::NewerFormat`], [`JournalError::NewerRecord`] or [`JournalError::UnknownEvent`].
 pub fn refuse_newer(dir: &Path) -> Result<(), JournalError> {
-    let log_dir = dir.join("log");
-    segment::refuse_newer(&log_dir)?;
-    let Some(last) = segment::list(&log_dir)?.pop() else { return Ok(()) };
-    let mut scan = Scanner::new(log_dir, Position { segment: last, offset: 0 });
-    let mut known: BTreeSet<Vec<u8>> = BTreeSet::new();
-    while advanced(&mut scan)? {
-        let kind = frame::kind(scan.frame());
-        // One of each kind tells of all; decoding every record would cost as much as replaying it.
-        if known.contains(kind) {
-            continue;
-        }
-        if let Err(error @ JournalError::UnknownEvent { .. }) = scan.record() {
-            return Err(error);
-        }
-        known.insert(kind.to_owned());
-    }
-    Ok(())
+    read_unless_newer(dir).map(drop)
 }
 
-/// Goes to the next record; damage ends the walk and is left to whoever opens the journal.
-fn advanced(scan: &mut Scanner) -> Result<bool, JournalError> {
-    match scan.advance() {
-        Err(error @ (JournalError::NewerFormat { .. } | JournalError::NewerRecord { .. })) => Err(error),
-        Err(_) => Ok(false),
-        more => more,
+/// As [`refuse_newer`], and keeps what it read of the last segment, so that opening the log need not read it again.
+pub(super) fn read_unless_newer(dir: &Path) -> Result<Option<Tail>, JournalError> {
+    let log_dir = dir.join("log");
+    segment::refuse_newer(&log_dir)?;
+    let Some(last) = segment::list(&log_dir)?.pop() else { return Ok(None) };
+    let mut known = BTreeSet::new();
+    let tail = Tail::read_with(log_dir, last, |scan| {
+        let kind = frame::kind(scan.frame());
+        // One of each kind tells of all; decoding every record would cost as much as replaying it.
+        if !known.contains(kind) {
+            if let Err(error @ JournalError::UnknownEvent { .. }) = scan.record() {
+                return Err(error);
+            }
+            known.insert(kind.to_owned());
+        }
+        Ok(())
+    });
+    match tail {
+        Err(
+            error @ (JournalError::NewerFormat { .. } | JournalError::NewerRecord { .. } | JournalError::UnknownEvent { .. }),
+        ) => Err(error),
+        // Damage is left to whoever opens the journal.
+        tail => Ok(tail.ok()),
     }
 }

@@ -13,8 +13,8 @@ use super::segment::{self, HeaderProblem, Position, SEGMENT_HEADER_BYTES, Segmen
 use super::{JournalError, JournalFormat};
 use crate::event::Record;
 
-/// How much is read at once.
-const CHUNK_BYTES: usize = 256 << 10;
+/// How much is read at once. More saves few system calls, and each fresh page of the buffer costs a fault.
+const CHUNK_BYTES: usize = 32 << 10;
 
 /// Walks over the records of the log.
 pub(crate) struct Scanner {
@@ -326,7 +326,6 @@ impl Scanner {
     fn fill(&mut self, need: usize) -> Result<bool, JournalError> {
         let have = self.unread.len();
         if self.buffer.len() < need.max(CHUNK_BYTES) {
-            // Zeroed by the system, and only where it is used: most logs are shorter than the buffer.
             let mut larger = vec![0; need.max(CHUNK_BYTES)];
             larger[..have].copy_from_slice(&self.buffer[self.unread.clone()]);
             self.buffer = larger;

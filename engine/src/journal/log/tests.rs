@@ -311,3 +311,30 @@ fn an_event_above_the_limit_is_refused_before_anything_is_written() {
     assert_eq!(log.durable().global, 0);
     log.append(&[event(1, 1)]).map(Iterator::count).unwrap();
 }
+
+#[test]
+fn what_was_read_before_the_lock_is_used_only_if_the_log_is_the_same() {
+    let append = |dir: &Path, segment_bytes, run| {
+        open(dir, segment_bytes).unwrap().log.append(&[event(run, 1)]).map(Iterator::count).unwrap();
+    };
+    let resize = |dir: &Path, length| File::options().write(true).open(segment::path(dir, 1)).unwrap().set_len(length).unwrap();
+    let check = |what: &str, runs: &[u8], change: &dyn Fn(&Path)| {
+        let dir = tempfile::tempdir().unwrap();
+        append(dir.path(), BIG, 1);
+        let seen = Tail::read(dir.path().to_owned(), 1).unwrap();
+        assert!(seen.is_current(1));
+        change(dir.path());
+        let opened = Log::open_with(dir.path().to_owned(), Arc::new(Faulty::default()), BIG, Some(seen)).unwrap();
+        let found: Vec<u8> = opened.heads.sorted().iter().map(|head| head.run.as_bytes()[0]).collect();
+        assert_eq!((found.as_slice(), opened.cut.is_some()), (runs, what == "torn"), "{what}");
+    };
+    check("the same", &[1], &|_| {});
+    check("grown", &[1, 2], &|dir| append(dir, BIG, 2));
+    check("a new segment", &[2], &|dir| append(dir, 1, 2));
+    check("torn", &[1], &|dir| resize(dir, 1_000));
+    check("cut", &[], &|dir| resize(dir, SEGMENT_HEADER_BYTES as u64));
+    check("replaced", &[2], &|dir| {
+        resize(dir, SEGMENT_HEADER_BYTES as u64);
+        append(dir, BIG, 2);
+    });
+}

@@ -54,6 +54,8 @@ fn open(stage: &Stage, dir: &Path) -> Result<DiskJournal, JournalError> {
 async fn half_way(stage: &Stage, dir: &Path) {
     let hook = Arc::new(TellAt::default());
     let journal = Box::new(open(stage, dir).unwrap());
+    // As the command does; this makes the store.
+    journal.recovery();
     let creation = stage.creation(&input(), &approvals()).unwrap();
     tokio::select! {
         driven = stage.drive(journal, Some(creation), Some(hook.clone())) => driven.unwrap(),

@@ -38,7 +38,7 @@ fn a_folder_that_was_there_keeps_its_mode() {
 
 #[test]
 fn no_link_in_a_journal_is_followed() {
-    for name in ["worker.lock", "incarnation", "journal.id", "log", "log/00000001.seg", "store", "store/db"] {
+    for name in ["worker.lock", "incarnation", "journal.id", "log", "log/00000001.seg", "store", "store/mark"] {
         let place = with_journal();
         let (link, mine) = (place.journal().join(name), place.path("mine"));
         fs::rename(&link, &mine).unwrap();

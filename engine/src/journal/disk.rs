@@ -196,6 +196,24 @@ impl DiskJournal {
         Ok(())
     }
 
+    fn tell_store(&mut self) {
+        self.store.follow(self.log.durable());
+        if !self.store.is_wanted() && self.needs_store() {
+            self.store.want();
+        }
+    }
+
+    /// Whether the next start would read the store: for the heads in earlier segments, or to replay a run.
+    fn needs_store(&self) -> bool {
+        let Durable { global, end, .. } = self.log.durable();
+        end.segment > 1
+            || match self.replay_from {
+                ReplaySource::Log => false,
+                ReplaySource::Store => true,
+                ReplaySource::Cheapest => global > ALWAYS_LOG_RECORDS && self.heads.any(|head| !self.wants_log(head)),
+            }
+    }
+
     fn wants_log(&self, head: &Head) -> bool {
         // The store has records as they stand in the log, and only the log says in which format that is.
         if head.first_global < self.todays_from {
@@ -222,7 +240,7 @@ impl Journal for DiskJournal {
         for (event, (global, at)) in events.iter().zip(places) {
             self.heads.advance(event, global, at);
         }
-        self.store.follow(self.log.durable());
+        self.tell_store();
         if let Some(tail) = &self.tail {
             tail.send_replace(self.log.durable());
         }

@@ -97,6 +97,10 @@ impl Heads {
         self.by_run.insert(head.run, head);
     }
 
+    pub(crate) fn any(&self, is: impl FnMut(&Head) -> bool) -> bool {
+        self.by_run.values().any(is)
+    }
+
     pub(crate) fn into_all(self) -> impl Iterator<Item = Head> {
         self.by_run.into_values()
     }

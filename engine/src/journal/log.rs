@@ -55,6 +55,7 @@ pub(crate) struct Opened {
 pub(crate) struct Durable {
     /// The last record.
     pub(crate) global: u64,
+    pub(crate) hash: RecordHash,
     /// Where it ends.
     pub(crate) end: Position,
 }
@@ -158,7 +159,7 @@ impl Log {
     }
 
     pub(crate) fn durable(&self) -> Durable {
-        Durable { global: self.next.global - 1, end: self.end }
+        Durable { global: self.next.global - 1, hash: self.next.prev, end: self.end }
     }
 
     /// Makes the events durable in one commit; answers where each of them begins.

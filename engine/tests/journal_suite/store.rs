@@ -74,6 +74,44 @@ fn the_store_is_left_alone_until_it_is_needed() {
 }
 
 #[test]
+fn a_store_is_made_only_for_a_run_that_is_thin_in_the_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let grow = |number, events| {
+        open(dir.path()).append(&(1..=events).map(|seq| event(run(number), seq)).collect::<Vec<_>>()).unwrap();
+        dir.path().join("store/db").exists()
+    };
+    assert!(!grow(1, 5_000), "a dense run is replayed from the log");
+    assert!(!grow(2, 1), "and so is a recent one");
+    assert!(grow(3, 5_000), "the second run is neither now");
+}
+
+#[test]
+fn a_store_that_was_put_off_is_not_missed_and_once_made_is_kept_up() {
+    for torn in [false, true] {
+        let dir = anothers();
+        let mark = dir.path().join("store/mark");
+        assert_eq!(files(&dir.path().join("store")), [mark.as_path()]);
+        if torn {
+            crate::support::flip(&mark, 9);
+        }
+        assert_eq!(open(dir.path()).recovery(), [RecoveryNote::StoreCaughtUp { records: EVENTS }]);
+        assert!(!mark.exists());
+        open(dir.path()).append(&[event(run(3), 1)]).unwrap();
+        assert_eq!(open(dir.path()).recovery(), []);
+    }
+}
+
+#[test]
+fn a_mark_that_contradicts_the_log_is_not_written_over() {
+    let (mine, other) = (anothers(), tempfile::tempdir().unwrap());
+    open(other.path()).append(&[event(run(9), 1)]).unwrap();
+    copy(&other.path().join("store"), &mine.path().join("store"));
+    let mut journal = open(mine.path());
+    journal.append(&[event(run(3), 1)]).unwrap();
+    assert_eq!(rebuilt(&journal).as_deref(), Some("it belongs to another log"));
+}
+
+#[test]
 fn a_store_with_any_file_missing_cut_or_flipped_harms_nothing() {
     let (origin, dir) = (origin(), tempfile::tempdir().unwrap());
     let mut told = 0;
@@ -102,6 +140,7 @@ fn a_store_with_any_file_missing_cut_or_flipped_harms_nothing() {
 #[test]
 fn a_store_of_another_journal_is_not_believed() {
     let (mine, other) = (origin(), anothers());
+    open(other.path()).recovery();
     copy(&other.path().join("store"), &mine.path().join("store"));
     assert_eq!(survives(mine.path(), "another's").as_deref(), Some("it belongs to another log"));
 }

@@ -89,6 +89,8 @@ async fn main() -> ExitCode {
 async fn drive(journal: &Path, world: &Path, runs: u64, steps: u64) -> anyhow::Result<()> {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let mut journal = DiskJournal::open(journal, &clock, JournalOptions::default())?;
+    // As the command does; this makes the store.
+    journal.recovery();
     let known: BTreeSet<RunId> = journal.runs()?.into_iter().map(|head| head.run).collect();
     for run in 0..runs {
         let id = RunId::new(Timestamp::default(), [u8::try_from(run)?; 10]);

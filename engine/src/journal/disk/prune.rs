@@ -106,7 +106,7 @@ impl DiskJournal {
 
     fn restart_store(&mut self, dir: &Path, notes: Vec<OperationalNote>) -> Result<(), JournalError> {
         self.store = Store::start(dir, self.log_dir.clone(), self.log.durable(), self.limits)?;
-        self.store.follow(self.log.durable());
+        self.tell_store();
         for (count, note) in (1..).zip(notes) {
             let run = note.run;
             self.store.note(note);

@@ -23,6 +23,16 @@ const CHECKPOINT: &[u8] = b"checkpoint";
 #[derive(Debug)]
 pub(super) struct Damaged(pub(super) String);
 
+impl Damaged {
+    pub(super) fn ahead(store: u64, log: u64) -> Self {
+        Self(format!("it was ahead of the log: the log no longer has records {} to {store}", log + 1))
+    }
+
+    pub(super) fn foreign() -> Self {
+        Self("it belongs to another log".to_owned())
+    }
+}
+
 /// How far the store has followed the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Checkpoint {
@@ -228,7 +238,7 @@ fn position((segment, offset): (u64, u64)) -> Position {
 }
 
 /// A value behind its checksum, which covers its key too.
-fn sealed<const LENGTH: usize>(key: &[u8], layout: impl bincode::Encode) -> Result<Vec<u8>, Damaged> {
+pub(super) fn sealed<const LENGTH: usize>(key: &[u8], layout: impl bincode::Encode) -> Result<Vec<u8>, Damaged> {
     let mut value = vec![0; 4 + LENGTH];
     codec::encode_into(layout, &mut value[4..]).map_err(|e| Damaged(e.to_string()))?;
     let crc = crc32c::crc32c_append(crc32c::crc32c(key), &value[4..]);
@@ -236,7 +246,7 @@ fn sealed<const LENGTH: usize>(key: &[u8], layout: impl bincode::Encode) -> Resu
     Ok(value)
 }
 
-fn unsealed<T: bincode::Decode<()>>(key: &[u8], value: &[u8]) -> Result<T, Damaged> {
+pub(super) fn unsealed<T: bincode::Decode<()>>(key: &[u8], value: &[u8]) -> Result<T, Damaged> {
     let damaged = || Damaged(format!("its {} is damaged", String::from_utf8_lossy(&key[..key.len().min(10)])));
     let (crc, layout) = value.split_at_checked(4).ok_or_else(damaged)?;
     if crc != crc32c::crc32c_append(crc32c::crc32c(key), layout).to_le_bytes() {

@@ -9,7 +9,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TryRecvError};
 use std::time::{Duration, Instant};
 
 use super::db::{self, Checkpoint, Chunk, Damaged, Db};
-use super::{Limits, Page, Report, Request, Shared};
+use super::{Limits, Page, Report, Request, Shared, mark};
 use crate::ids::RunId;
 use crate::journal::frame::{self, Checked};
 use crate::journal::heads::Heads;
@@ -68,8 +68,7 @@ impl Follower {
     pub(super) fn run(mut self, requests: &Receiver<Request>, report: &SyncSender<Report>) {
         // What is derived gives way to the worker; on Linux this is the thread's own niceness.
         let _ = rustix::process::nice(NICENESS);
-        // The second core belongs to the first replays; the store is opened when it is asked for or the log grows.
-        let Ok(first) = requests.recv() else { return };
+        let Some(first) = self.until_needed(requests) else { return };
         let _ = report.send(self.open());
         self.serve(first);
         let mut hurry = false;
@@ -103,6 +102,28 @@ impl Follower {
         self.finish();
     }
 
+    /// Waits until the store is asked for, or there is one and the log grows. Until then only its mark follows the log: sled
+    /// takes megabytes, and the second core from the first replays.
+    fn until_needed(&self, requests: &Receiver<Request>) -> Option<Request> {
+        let path = self.path();
+        loop {
+            let (request, durable) = (requests.recv().ok()?, self.shared.durable());
+            let marked = matches!(request, Request::Wake)
+                && mark::is_alone(&path)
+                && mark::check(&path, &self.log_dir, durable).is_ok()
+                && mark::write(&path, durable).is_ok();
+            if !marked {
+                return Some(request);
+            }
+            if let Ok(request) = requests.recv_timeout(LONGEST_LAG) {
+                return Some(request);
+            }
+            self.shared.asleep.store(true, Ordering::SeqCst);
+            // If this fails, the mark is only behind.
+            let _ = mark::write(&path, self.shared.durable());
+        }
+    }
+
     /// Waits for a request; the worker sends one when the log has grown.
     fn sleep(&self, requests: &Receiver<Request>) -> Result<Request, bool> {
         self.shared.asleep.store(true, Ordering::SeqCst);
@@ -118,7 +139,7 @@ impl Follower {
 
     fn serve(&mut self, request: Request) {
         match request {
-            Request::Wake => {}
+            Request::Wake | Request::Open => {}
             Request::Note(note) => self.add_note(&note),
             Request::Notes(run, reply) => {
                 let notes = self.attempt(|db| db.notes(run)).unwrap_or_default();
@@ -257,12 +278,13 @@ impl Follower {
     }
 
     fn open_sound(&mut self, report: &mut Report) -> Result<(), Damaged> {
+        mark::check(&self.path(), &self.log_dir, self.shared.durable())?;
+        mark::remove(&self.path());
         let db = self.db.insert(Db::open(&self.dir.join("store"), self.limits.patience)?);
         let Some(checkpoint) = db.checkpoint()? else { return Ok(()) };
         let durable = self.shared.durable().global;
         if checkpoint.global > durable {
-            let lost = format!("the log no longer has records {} to {}", durable + 1, checkpoint.global);
-            return Err(Damaged(format!("it was ahead of the log: {lost}")));
+            return Err(Damaged::ahead(checkpoint.global, durable));
         }
         let heads = db.heads()?;
         for head in &heads {
@@ -276,7 +298,7 @@ impl Follower {
         }
         match scan::record_at(self.log_dir.clone(), checkpoint.begins) {
             Ok(Some((header, hash))) if header.global == checkpoint.global && hash == checkpoint.hash => {}
-            Ok(_) | Err(_) => return Err(Damaged("it belongs to another log".to_owned())),
+            Ok(_) | Err(_) => return Err(Damaged::foreign()),
         }
         self.applied = checkpoint.global;
         self.scan = Scanner::new(self.log_dir.clone(), checkpoint.ends);

@@ -2,6 +2,7 @@
 
 mod db;
 mod follow;
+mod mark;
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -40,6 +41,7 @@ pub(crate) struct Store {
     thread: Option<(JoinHandle<()>, Receiver<()>)>,
     patience: Duration,
     given_up: AtomicBool,
+    wanted: bool,
 }
 
 /// What the log's side tells the store's thread without waking it.
@@ -62,10 +64,16 @@ pub(crate) struct Report {
 type Page = Result<Vec<Vec<u8>>, String>;
 
 enum Request {
+    /// The log has grown.
     Wake,
+    Open,
     Note(OperationalNote),
     Notes(RunId, SyncSender<Vec<OperationalNote>>),
-    Replay { run: RunId, last_seq: u64, pages: SyncSender<Page> },
+    Replay {
+        run: RunId,
+        last_seq: u64,
+        pages: SyncSender<Page>,
+    },
 }
 
 impl Store {
@@ -91,13 +99,14 @@ impl Store {
             thread: Some((thread, when_done)),
             patience: limits.patience,
             given_up: AtomicBool::new(false),
+            wanted: false,
         })
     }
 
     /// What opening the store found; waits for it.
     pub(crate) fn report(&self) -> &Report {
         self.report.get_or_init(|| {
-            self.try_send(Request::Wake);
+            self.try_send(Request::Open);
             let reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
             // It may give up opening one store, and make another.
             reports.recv_timeout(self.patience * 2).unwrap_or_else(|_| {
@@ -114,6 +123,16 @@ impl Store {
         if self.shared.asleep.swap(false, Ordering::SeqCst) {
             self.try_send(Request::Wake);
         }
+    }
+
+    /// Has the store made if there is none yet; never waits.
+    pub(crate) fn want(&mut self) {
+        self.wanted = true;
+        self.try_send(Request::Open);
+    }
+
+    pub(crate) fn is_wanted(&self) -> bool {
+        self.wanted
     }
 
     /// Adds a note, or drops it when the store is busy.

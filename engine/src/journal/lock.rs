@@ -33,8 +33,9 @@ impl WorkerLock {
         serde_json::to_vec(&owner)
             .map_err(io::Error::from)
             .and_then(|text| {
-                file.set_len(0)?;
-                file.write_all(&text)
+                // Emptying it first would free its block, which waits for the disk.
+                file.write_all(&text)?;
+                file.set_len(text.len() as u64)
             })
             .map_err(|e| JournalError::refused("writing", &path, e))?;
         Ok(Self { _file: file })
@@ -71,7 +72,7 @@ pub(crate) fn next_incarnation(dir: &Path, last_recorded: u32, media: &dyn Media
     let mut file = if path.exists() { media.open(&path) } else { media.create(&path) }
         .map_err(|e| JournalError::refused("opening", &path, e))?;
     file.write_all_at(line.as_bytes(), 0)
-        .and_then(|()| file.truncate(line.len() as u64))
+        .and_then(|()| if text.len() == line.len() { Ok(()) } else { file.truncate(line.len() as u64) })
         .map_err(|e| JournalError::refused("writing", &path, e))?;
     file.sync_data().map_err(|source| JournalError::SyncFailed { path: path.clone(), source })?;
     Ok(incarnation)
@@ -90,6 +91,19 @@ fn parse_incarnation(text: &str) -> Option<u32> {
 mod tests {
     use super::super::media::FileSystem;
     use super::*;
+
+    #[test]
+    fn nothing_is_left_of_longer_files() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in ["worker.lock", "incarnation"] {
+            std::fs::write(dir.path().join(name), [b'x'; 500]).unwrap();
+        }
+        let _held = WorkerLock::take(dir.path(), Timestamp::default()).unwrap();
+        assert_eq!(owner(&mut File::open(dir.path().join("worker.lock")).unwrap()).pid, std::process::id());
+        for start in 1..=2 {
+            assert_eq!(next_incarnation(dir.path(), 0, &FileSystem).unwrap(), start);
+        }
+    }
 
     #[test]
     fn starts_are_counted_by_the_file_and_never_below_the_log() {

@@ -1,5 +1,7 @@
 //! One record as bytes: a fixed header and the event as JSON. Layout: docs/journal.md, "Record".
 
+mod step;
+
 use super::JournalFormat;
 use super::upcast;
 use crate::codec::{self, CodecError};
@@ -82,9 +84,11 @@ impl FrameHeader {
         Ok(())
     }
 
+    /// Reads the fields from their places in [`Layout`]; the codec would take as long as the checksum.
+    #[inline]
     fn decode(bytes: &[u8]) -> Result<Self, Checked> {
-        let layout: Layout = codec::decode(bytes).map_err(|e| Checked::Bad(e.to_string()))?;
-        let ((length, _, global), (run, seq, at), (commit, incarnation, flags, codec, reserved), prev) = layout;
+        let (global, seq, commit) = (le_u64(bytes, 8), le_u64(bytes, 32), le_u64(bytes, 48));
+        let (flags, codec, reserved) = (bytes[60], bytes[61], u16::from_le_bytes(field(bytes, 62)));
         let (Some((last_of_commit, ends_run)), CODEC_JSON, 0) = (Self::read_flags(flags), codec, reserved) else {
             return Err(Checked::Newer { global, detail: format!("flags {flags}, codec {codec} and reserved {reserved}") });
         };
@@ -92,16 +96,16 @@ impl FrameHeader {
             return Err(Checked::Bad("its number is out of range".to_owned()));
         }
         Ok(Self {
-            length,
+            length: le_u32(bytes, 0),
             global,
-            run: RunId::from_bytes(run),
+            run: RunId::from_bytes(field(bytes, 16)),
             seq,
-            at: Timestamp::from_micros(at),
+            at: Timestamp::from_micros(le_u64(bytes, 40).cast_signed()),
             commit,
-            incarnation,
+            incarnation: le_u32(bytes, 56),
             last_of_commit,
             ends_run,
-            prev,
+            prev: field(bytes, 64),
         })
     }
 }
@@ -124,6 +128,7 @@ pub(crate) enum Checked {
 }
 
 /// Looks for a record at the beginning of `bytes`.
+#[inline]
 pub(crate) fn check(bytes: &[u8]) -> Checked {
     let Some(header) = bytes.get(..FRAME_HEADER_BYTES) else {
         return Checked::Short(FRAME_HEADER_BYTES);
@@ -169,6 +174,12 @@ pub(crate) fn kind(frame: &[u8]) -> &[u8] {
     payload.split(|byte| *byte == b'"').nth(1).unwrap_or_default()
 }
 
+/// The beginning of a payload, up to the quote that ends its event's name: quicker to compare than its [`kind`].
+pub(crate) fn opening(payload: &[u8]) -> Option<&[u8]> {
+    let (end, _) = payload.iter().enumerate().filter(|(_, byte)| **byte == b'"').nth(1)?;
+    Some(&payload[..=end])
+}
+
 /// Why a payload is not an event.
 pub(crate) enum DecodeFailure {
     /// A newer windlass wrote it.
@@ -188,6 +199,9 @@ pub(crate) fn event(payload: &[u8], format: JournalFormat) -> Result<Event, Deco
     // Checked once as a whole, so that serde_json need not check each string.
     let text = std::str::from_utf8(payload).map_err(|error| DecodeFailure::Malformed(error.to_string()))?;
     let text = upcast::raised(text, format).map_err(DecodeFailure::Malformed)?;
+    if let Some(event) = step::event(&text) {
+        return Ok(event);
+    }
     serde_json::from_str(&text).map_err(|error| {
         let error = error.to_string();
         // serde's own words, frozen by a test; the tag alone could not name a variant inside an event.
@@ -202,16 +216,21 @@ fn checksum(frame: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&frame[..CRC_AT.start]), &frame[CRC_AT.end..])
 }
 
+#[inline]
 fn le_u32(bytes: &[u8], at: usize) -> u32 {
-    let mut value = [0; 4];
-    value.copy_from_slice(&bytes[at..at + 4]);
-    u32::from_le_bytes(value)
+    u32::from_le_bytes(field(bytes, at))
 }
 
+#[inline]
 fn le_u64(bytes: &[u8], at: usize) -> u64 {
-    let mut value = [0; 8];
-    value.copy_from_slice(&bytes[at..at + 8]);
-    u64::from_le_bytes(value)
+    u64::from_le_bytes(field(bytes, at))
+}
+
+#[inline]
+fn field<const BYTES: usize>(bytes: &[u8], at: usize) -> [u8; BYTES] {
+    let mut value = [0; BYTES];
+    value.copy_from_slice(&bytes[at..at + BYTES]);
+    value
 }
 
 #[cfg(test)]

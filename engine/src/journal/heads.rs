@@ -1,6 +1,6 @@
 //! Where each run stands: kept in memory by the worker, and checked against the records that it is made from.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 use super::RunHead;
 use super::frame::FrameHeader;
@@ -24,7 +24,7 @@ pub(crate) struct Head {
 /// The heads of all runs.
 #[derive(Clone, Default, Debug)]
 pub(crate) struct Heads {
-    by_run: HashMap<RunId, Head>,
+    by_run: BTreeMap<RunId, Head>,
 }
 
 impl Heads {

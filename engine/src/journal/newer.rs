@@ -1,6 +1,5 @@
 //! Knowing the journal of a newer windlass before anything in it is touched: not its lock, not its store.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::JournalError;
@@ -24,15 +23,16 @@ pub(super) fn read_unless_newer(dir: &Path) -> Result<Option<Tail>, JournalError
     let log_dir = dir.join("log");
     segment::refuse_newer(&log_dir)?;
     let Some(last) = segment::list(&log_dir)?.pop() else { return Ok(None) };
-    let mut known = BTreeSet::new();
+    let mut known: Vec<Vec<u8>> = Vec::new();
     let tail = Tail::read_with(log_dir, last, |scan| {
-        let kind = frame::kind(scan.frame());
+        let payload = scan.payload();
         // One of each kind tells of all; decoding every record would cost as much as replaying it.
-        if !known.contains(kind) {
-            if let Err(error @ JournalError::UnknownEvent { .. }) = scan.record() {
-                return Err(error);
+        if !known.iter().any(|kind| payload.starts_with(kind)) {
+            match scan.record() {
+                Ok(_) => known.extend(frame::opening(payload).map(<[u8]>::to_vec)),
+                Err(error @ JournalError::UnknownEvent { .. }) => return Err(error),
+                Err(_) => {}
             }
-            known.insert(kind.to_owned());
         }
         Ok(())
     });

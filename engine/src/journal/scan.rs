@@ -127,6 +127,10 @@ impl Scanner {
             if self.limit.is_some_and(|limit| self.at >= limit) || (self.file.is_none() && !self.enter()?) {
                 return Ok(false);
             }
+            // Nearly always the record is in the buffer already.
+            if let Checked::Whole(header) = frame::check(&self.buffer[self.unread.clone()]) {
+                return self.accept(&header).map(|()| true);
+            }
             let mut next = self.look()?;
             let sealed = !matches!(next, Next::Whole(_)) && self.has_successor()?;
             if sealed {
@@ -135,7 +139,7 @@ impl Scanner {
                 next = self.look()?;
             }
             match next {
-                Next::Whole(header) => return self.accept(header).map(|()| true),
+                Next::Whole(header) => return self.accept(&header).map(|()| true),
                 Next::End if sealed => {
                     self.at = Position { segment: self.at.segment + 1, offset: 0 };
                     self.file = None;
@@ -289,6 +293,7 @@ impl Scanner {
         Ok(())
     }
 
+    #[inline]
     fn meet(&self, found: Expect) -> Result<(), String> {
         let unlike = |what: &str, want: Option<u64>, got: Option<u64>| match (want, got) {
             (Some(want), Some(got)) if want != got => Err(format!("found {what} {got} where {want} should be")),
@@ -345,7 +350,8 @@ impl Scanner {
         Ok(self.unread.len() >= need)
     }
 
-    fn accept(&mut self, header: FrameHeader) -> Result<(), JournalError> {
+    #[inline]
+    fn accept(&mut self, header: &FrameHeader) -> Result<(), JournalError> {
         let found = Expect { global: Some(header.global), commit: Some(header.commit), prev: Some(header.prev) };
         self.meet(found).map_err(|what| self.damage(what))?;
         let bytes = self.unread.start..self.unread.start + header.frame_bytes();
@@ -354,7 +360,7 @@ impl Scanner {
             commit: Some(header.next_commit()),
             prev: self.chain.then(|| frame::hash(&self.buffer[bytes.clone()])),
         };
-        self.current = Some(Current { header, at: self.at, bytes: bytes.clone() });
+        self.current = Some(Current { header: *header, at: self.at, bytes: bytes.clone() });
         self.at.offset += bytes.len() as u64;
         self.unread.start = bytes.end;
         Ok(())

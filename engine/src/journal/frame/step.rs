@@ -1,0 +1,87 @@
+//! A short way to decode the two events of a step, which are nearly all of a long history.
+//!
+//! Field names are compared as this build writes them instead of being parsed. Any other spelling is left to serde.
+
+use serde::de::DeserializeOwned;
+
+use crate::event::Event;
+
+/// The event, if it is one of the two and has no optional field.
+pub(super) fn event(text: &str) -> Option<Event> {
+    let mut rest = Rest(text);
+    let event = if let Some(command) = rest.value(r#"{"ActivityScheduled":{"command":"#) {
+        Event::ActivityScheduled {
+            command,
+            activity: rest.text(r#","activity":"#)?,
+            class: rest.value(r#","class":"#)?,
+            input: rest.value(r#","input":"#)?,
+            summary: rest.text(r#","summary":"#)?,
+            site: rest.text(r#","site":"#)?,
+            approval: None,
+        }
+    } else {
+        Event::ActivityCompleted {
+            command: rest.value(r#"{"ActivityCompleted":{"command":"#)?,
+            attempt: rest.value(r#","attempt":"#)?,
+            output: rest.value(r#","output":"#)?,
+            evidence: None,
+        }
+    };
+    (rest.0 == "}}").then_some(event)
+}
+
+/// What is not read yet.
+struct Rest<'a>(&'a str);
+
+impl Rest<'_> {
+    /// As [`Rest::value`]; a string without escapes is taken as it stands.
+    #[inline]
+    fn text(&mut self, before: &str) -> Option<String> {
+        let inside = self.0.strip_prefix(before)?.strip_prefix('"')?;
+        let (text, rest) = inside.split_at(inside.bytes().position(|byte| matches!(byte, b'"' | b'\\' | ..b' '))?);
+        let Some(rest) = rest.strip_prefix('"') else { return self.value(before) };
+        self.0 = rest;
+        Some(text.to_owned())
+    }
+
+    /// Takes exactly `before`, and the value behind it; or nothing.
+    #[inline]
+    fn value<T: DeserializeOwned>(&mut self, before: &str) -> Option<T> {
+        let text = self.0.strip_prefix(before)?;
+        let mut values = serde_json::Deserializer::from_str(text).into_iter();
+        let value = values.next()?.ok()?;
+        self.0 = text.get(values.byte_offset()..)?;
+        Some(value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{CommandId, Effect, Json};
+
+    #[test]
+    fn it_reads_what_is_written_and_never_disagrees_with_serde() {
+        for value in ["7", "null", r#""a\"}}""#, r#"{"a":[1,{"summary":-2e3}]}"#] {
+            let (command, input) = (CommandId(10), serde_json::from_str::<Json>(value).unwrap());
+            let completed = Event::ActivityCompleted { command, attempt: 2, output: input.clone(), evidence: None };
+            let [activity, summary, site] = ["pay", "a \"b\"\n", "a.rs:1"].map(str::to_owned);
+            let scheduled =
+                Event::ActivityScheduled { command, activity, class: Effect::Once, input, summary, site, approval: None };
+            for written in [scheduled, completed] {
+                let text = serde_json::to_string(&written).unwrap();
+                assert_eq!(event(&text), Some(written));
+                for at in 0..text.len() {
+                    for put in ["", " ", "\n", "0", "\"", "\\", "}", ",", "é", r#","evidence":"x""#, r#","approval":"x""#] {
+                        for changed in [at, at + 1].map(|on| [&text[..at], put, &text[on..]].concat()) {
+                            assert!(
+                                event(&changed).is_none_or(|read| serde_json::from_str(&changed).ok() == Some(read)),
+                                "{changed}"
+                            );
+                        }
+                    }
+                }
+            }
+        }
+    }
+}

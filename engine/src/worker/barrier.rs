@@ -26,7 +26,7 @@ impl Worker {
             }
             driven.progress.insert(command, Said::new(why.clone(), None, self.now));
             let progress = Progress { run, command, text: why.clone(), at: self.now, details: None };
-            let _ = self.updates.send(Update::Progress(progress));
+            self.updates.send(Update::Progress(progress));
         }
     }
 }

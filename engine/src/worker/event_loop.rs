@@ -141,14 +141,13 @@ impl Worker {
     }
 
     fn announce(&mut self) {
-        let watched = self.updates.receiver_count() > 0;
-        if !watched {
+        if !self.updates.is_watched() {
             self.batch.clear();
             return;
         }
         for NewEvent { run, seq, at, event } in self.batch.drain(..) {
-            // Nobody watching any more is no failure. The global number is the reader's to know.
-            let _ = self.updates.send(Update::Recorded(Arc::new(Record { global: 0, run, seq, at, event })));
+            // The global number is the reader's to know.
+            self.updates.send(Update::Recorded(Arc::new(Record { global: 0, run, seq, at, event })));
         }
     }
 
@@ -208,7 +207,7 @@ impl Worker {
             let Some(driven) = self.runs.get_mut(&run) else { return };
             let Some(machine) = driven.machine.as_mut() else { return };
             if let Some(text) = machine.take_status() {
-                let _ = self.updates.send(Update::Status { run, text });
+                self.updates.send(Update::Status { run, text });
             }
             if machine.state.stands_still() || machine.state.ended.is_some() {
                 return;

@@ -158,7 +158,7 @@ impl Worker {
             if is_noted {
                 self.journal.note(OperationalNote { run, at, command: Some(command), text: text.clone() });
             }
-            let _ = self.updates.send(Update::Progress(Progress { run, command, text, at: said.since, details }));
+            self.updates.send(Update::Progress(Progress { run, command, text, at: said.since, details }));
             driven.progress.insert(command, said);
         }
         self.extend_heartbeat(run, command);

@@ -16,6 +16,7 @@ mod metrics;
 mod options;
 mod outcome;
 mod said;
+mod updates;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -42,6 +43,7 @@ use crate::time::{Clock, Timestamp};
 use crate::workflow::Registry;
 use deadlines::Deadlines;
 use said::Said;
+use updates::Updates;
 
 /// Why a worker stopped before its time. Nothing that was acknowledged is lost.
 #[derive(Debug, thiserror::Error)]
@@ -87,7 +89,7 @@ pub struct Progress {
 #[derive(Clone)]
 pub struct WorkerHandle {
     mailbox: mpsc::UnboundedSender<Message>,
-    updates: broadcast::Sender<Update>,
+    updates: Updates,
 }
 
 /// The worker is gone; what was asked is not recorded.
@@ -136,7 +138,7 @@ pub struct Worker {
     options: WorkerOptions,
     mailbox: mpsc::UnboundedReceiver<Message>,
     sender: mpsc::UnboundedSender<Message>,
-    updates: broadcast::Sender<Update>,
+    updates: Updates,
     runs: BTreeMap<RunId, Driven>,
     /// Runs of other clusters, left alone.
     foreign: Vec<RunId>,
@@ -156,9 +158,6 @@ pub struct Worker {
     metrics: Option<MetricsHook>,
 }
 
-/// How many updates a slow watcher may lag behind.
-const UPDATE_BACKLOG: usize = 4096;
-
 impl Worker {
     /// Sets a worker up on an open journal; [`Worker::run`] starts it.
     pub fn new(journal: Box<dyn Journal>, mut registry: Registry, clock: Arc<dyn Clock>, options: WorkerOptions) -> Self {
@@ -175,7 +174,7 @@ impl Worker {
             options,
             mailbox,
             sender,
-            updates: broadcast::channel(UPDATE_BACKLOG).0,
+            updates: Updates::default(),
             runs: BTreeMap::new(),
             foreign: Vec::new(),
             deadlines: Deadlines::default(),

@@ -97,3 +97,22 @@ async fn runs_that_knock_together_share_a_sync() {
         assert!(syncs <= 2 * (u64::from(each) + 2), "{syncs} syncs for {} steps", u32::from(runs) * each);
     }
 }
+
+#[tokio::test]
+async fn a_request_that_waits_shares_the_sync_of_the_resume() {
+    let (dir, media) = (tempfile::tempdir().unwrap(), Counting::default());
+    let signal = Request { what: What::Signal { signal: "go".to_owned(), payload: Json::null() }, ..start(0, 0) };
+    for (request, ends) in [(start(0, 0), false), (signal, true)] {
+        let options = JournalOptions { media: Arc::new(media.clone()), ..JournalOptions::default() };
+        let clock: Arc<dyn Clock> = Arc::new(SystemClock);
+        let journal = DiskJournal::open(dir.path(), &clock, options).unwrap();
+        let (_, opened) = media.so_far();
+        let waits = |ctx: WorkflowContext, _: u32| async move { ctx.signal::<()>("go").await };
+        let worker = Worker::new(Box::new(journal), Registry::new().workflow("steps", 1, waits), clock, WorkerOptions::default());
+        let handle = worker.handle();
+        let (answer, report) = futures::future::join(handle.tell(request), worker.run()).await;
+        answer.unwrap().unwrap();
+        assert_eq!(report.unwrap().runs[0].ended.is_some(), ends);
+        assert_eq!(media.so_far().1 - opened, 1);
+    }
+}

@@ -30,7 +30,10 @@ impl Worker {
     pub async fn run(mut self) -> Result<WorkerReport, WorkerError> {
         self.now = self.clock.now();
         self.load_runs()?;
-        self.flush()?;
+        // Requests that wait already share the first commit, unless attempts are to begin before them.
+        if self.mailbox.is_empty() || !self.after.is_empty() {
+            self.flush()?;
+        }
         while !self.stopping && !self.reached_its_end() {
             self.wait().await?;
             self.flush()?;

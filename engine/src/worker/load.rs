@@ -19,7 +19,7 @@ const LONG_HISTORY: u64 = 1_000;
 const PART_RECORDS: usize = 256;
 
 /// How many parts a reader may be ahead of the replay: memory stays bounded, and neither waits for the other's hiccups.
-const PARTS_UNDER_WAY: usize = 16;
+const PARTS_UNDER_WAY: usize = 4;
 
 impl Worker {
     pub(super) fn load_runs(&mut self) -> Result<(), WorkerError> {

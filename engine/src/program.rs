@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::ids::RunId;
 
 /// The command that the engine was made for, and the only one known to have `resume`.
-pub(crate) const WINDLASS: &str = "windlass";
+const WINDLASS: &str = "windlass";
 
 #[derive(Clone, Default)]
 pub(crate) struct Program(Option<Arc<str>>);
@@ -13,6 +13,10 @@ pub(crate) struct Program(Option<Arc<str>>);
 impl Program {
     pub(crate) fn named(name: &str) -> Self {
         Self((name != WINDLASS).then(|| name.into()))
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        self.0.as_deref().unwrap_or(WINDLASS)
     }
 
     /// What a person does to have another build continue a run.

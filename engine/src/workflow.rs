@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -14,6 +15,7 @@ use crate::context::WorkflowContext;
 use crate::def::{StepDef, WorkflowDef};
 use crate::json::Json;
 use crate::program::Program;
+use crate::replay::panic_text;
 use crate::secrets::Scrub;
 
 /// What a workflow returns.
@@ -250,8 +252,10 @@ impl Registry {
     pub fn scrubbing(mut self) -> Self {
         for entry in self.activities.values_mut() {
             let (run, probe) = (entry.run.clone(), entry.probe.clone());
-            entry.run = Arc::new(move |input, setting| Ok(run(input, setting.scrubbing())?.map(Scrub::scrubbed).boxed()));
-            entry.probe = Arc::new(move |input, setting| Ok(probe(input, setting.scrubbing())?.map(Scrub::scrubbed).boxed()));
+            entry.run =
+                Arc::new(move |input, setting| Ok(catching(run(input, setting.scrubbing())?).map(Scrub::scrubbed).boxed()));
+            entry.probe =
+                Arc::new(move |input, setting| Ok(catching(probe(input, setting.scrubbing())?).map(Scrub::scrubbed).boxed()));
         }
         self
     }
@@ -316,6 +320,14 @@ impl Registry {
     pub(crate) fn find_activity(&self, name: &str) -> Option<&ActivityEntry> {
         self.activities.get(name)
     }
+}
+
+/// After a panic it is unknown how far an attempt came.
+pub(crate) async fn catching<T>(attempt: impl Future<Output = Result<T, ActivityError>>) -> Result<T, ActivityError> {
+    let ended = AssertUnwindSafe(attempt).catch_unwind().await;
+    ended.unwrap_or_else(|panic| {
+        Err(ActivityError::unknown("panicked", format!("the activity panicked: {}", panic_text(&*panic))))
+    })
 }
 
 fn assumed<A: Activity>(input: &Json) -> Result<Option<Json>, serde_json::Error> {

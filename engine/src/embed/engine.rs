@@ -214,7 +214,7 @@ impl EngineBuilder {
     }
 
     async fn launch(self, journal: Box<dyn Journal>, listener: Option<Listener>) -> Result<Engine, EngineError> {
-        let (program, cluster) = (self.worker.program.as_str().into(), self.worker.cluster.clone());
+        let (program, cluster) = (self.worker.program().name().into(), self.worker.cluster.clone());
         let mut worker = Worker::new(with_codec(journal, self.codec)?, self.registry, self.clock.clone(), self.worker);
         if let Some(hook) = self.metrics {
             worker = worker.with_metrics(move |metric| hook(metric));

@@ -1,10 +1,8 @@
 //! Starting attempts and probes, and bounding them in time.
 
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt;
 use tokio::sync::mpsc;
 use tracing::Instrument as _;
 
@@ -13,12 +11,10 @@ use crate::event::{Event, ParkReason};
 use crate::ids::{CommandId, RunId};
 use crate::json::Json;
 use crate::oversize;
-use crate::replay::panic_text;
-use crate::secrets::scrub;
 use crate::worker::deadlines::Due;
 use crate::worker::hook::{AttemptInfo, Before};
 use crate::worker::{After, Message, Running, Worker, WorkerError};
-use crate::workflow::{ActivityEntry, AttemptSetting};
+use crate::workflow::{ActivityEntry, AttemptSetting, catching};
 
 /// After a stop is asked for, attempts that change the world get this long to say how they ended, which spares a probe.
 const STOP_GRACE: Duration = Duration::from_secs(5);
@@ -207,15 +203,12 @@ impl Worker {
     }
 }
 
-/// Makes an attempt or a probe; after a panic it is unknown how far it came.
+/// Makes an attempt or a probe.
 async fn guarded<T, F>(make: impl FnOnce() -> Result<F, serde_json::Error>) -> Result<T, ActivityError>
 where
     F: Future<Output = Result<T, ActivityError>>,
 {
-    let attempt = AssertUnwindSafe(async { make().map_err(|e| unreadable(&e))?.await });
-    attempt.catch_unwind().await.unwrap_or_else(|panic| {
-        Err(ActivityError::unknown("panicked", format!("the activity panicked: {}", scrub(panic_text(panic.as_ref())))))
-    })
+    catching(async { make().map_err(|e| unreadable(&e))?.await }).await
 }
 
 fn unreadable(error: &serde_json::Error) -> ActivityError {

@@ -90,7 +90,7 @@ impl Worker {
 
     /// Whether the run is new.
     fn start(&mut self, run: RunId, new: NewRun, again: bool) -> Result<bool, EngineError> {
-        self.options.awaits_first_run = false;
+        self.awaits_first_run = false;
         let Some(run) = to_start(run, self.find(run)?.as_ref(), again) else { return Ok(false) };
         let Some(entry) = self.registry.find_workflow(&new.workflow, new.revision) else {
             return Err(Refusal::NoSuchWorkflow { workflow: new.workflow }.into());

@@ -367,7 +367,7 @@ impl Worker {
                 })
         };
         // What is in the mailbox may begin or move a run.
-        let quiet = self.mailbox.is_empty() && !(self.options.awaits_first_run && self.runs.is_empty());
+        let quiet = self.mailbox.is_empty() && !(self.awaits_first_run && self.runs.is_empty());
         match self.options.until {
             Until::Stopped => false,
             Until::Ended => quiet && self.runs.values().all(ended),

@@ -29,7 +29,7 @@ impl Worker {
     /// A run that is not in memory may be in the journal: it has ended, or is another worker's.
     pub(super) fn obey(&mut self, request: &Request) -> Result<Result<(), Refusal>, JournalError> {
         let (run, is_start) = (request.run, matches!(request.what, What::Start { .. }));
-        self.options.awaits_first_run &= !is_start;
+        self.awaits_first_run &= !is_start;
         let stored = if self.runs.contains_key(&run) { None } else { Stored::read(self.journal.as_mut(), run)? };
         Ok(match stored {
             Some(_) if is_start => Err(Refusal::RunExists { run }),

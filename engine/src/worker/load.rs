@@ -93,8 +93,8 @@ impl Worker {
         let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else { return };
         let replayable_now = matches!(state.parked, Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. }));
         if replayable_now {
-            let reason = Some(format!("this version of {} can replay the run", self.options.program));
-            self.record(run, Event::RunUnparked { by: self.options.program.clone(), reason });
+            let reason = Some(format!("this version of {} can replay the run", self.registry.program.name()));
+            self.record(run, Event::RunUnparked { by: self.registry.program.name().to_owned(), reason });
         }
         if self.stands_still(run) {
             return;

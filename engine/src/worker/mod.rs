@@ -36,7 +36,6 @@ use crate::ids::{CommandId, RunId};
 use crate::journal::{Journal, JournalError};
 use crate::json::Json;
 use crate::origin::{Lineages, Origin};
-use crate::program::Program;
 use crate::replay::Machine;
 use crate::state::OpenRun;
 use crate::time::{Clock, Timestamp};
@@ -150,6 +149,8 @@ pub struct Worker {
     /// The time of this turn.
     now: Timestamp,
     stopping: bool,
+    /// Whether it stays until it has a run, or was asked to start one.
+    awaits_first_run: bool,
     /// The ended runs among `runs`, oldest first.
     ended: VecDeque<RunId>,
     lineages: Lineages,
@@ -160,17 +161,18 @@ pub struct Worker {
 
 impl Worker {
     /// Sets a worker up on an open journal; [`Worker::run`] starts it.
-    pub fn new(journal: Box<dyn Journal>, mut registry: Registry, clock: Arc<dyn Clock>, options: WorkerOptions) -> Self {
+    pub fn new(journal: Box<dyn Journal>, mut registry: Registry, clock: Arc<dyn Clock>, mut options: WorkerOptions) -> Self {
         if let Err(error) = registry.check() {
             tracing::error!("{error}");
         }
-        registry.program = Program::named(&options.program);
+        registry.program = options.program();
         let (sender, mailbox) = mpsc::unbounded_channel();
         let now = clock.now();
         Self {
             journal,
             registry: Arc::new(registry),
             clock,
+            awaits_first_run: options.take_job_mark(),
             options,
             mailbox,
             sender,

@@ -5,9 +5,12 @@ use std::sync::Arc;
 
 use crate::ids::RunId;
 use crate::mirror::Barrier;
-use crate::program::{WINDLASS, own_name};
+use crate::program::{Program, own_name};
 use crate::replay::Scrutiny;
 use crate::worker::AttemptHook;
+
+/// The mark of a job. Released programs write out every field of the options and may match on [`Until`], so neither can grow.
+const AWAITS_FIRST_RUN: RunId = RunId::from_bytes(*b"awaits first run");
 
 /// How a [`Worker`](crate::Worker) is set up. Start from [`service`](Self::service) or [`job`](Self::job): the default is for a command
 /// with a person in front of it, and returns as soon as every run waits for one.
@@ -18,21 +21,18 @@ use crate::worker::AttemptHook;
 /// ```
 #[derive(Clone)]
 pub struct WorkerOptions {
-    /// What messages call the program. Default: `windlass`.
-    pub program: String,
-    /// Names the build, for the history. Default: the engine's version.
+    /// Names the build, for the history. Written as `PROGRAM@VERSION` it also names the program in messages, which otherwise speak of
+    /// `windlass`. Default: the engine's version.
     pub build: String,
     /// The machine's name, for the history. Default: `localhost`.
     pub host: String,
     /// When the worker returns by itself. Default: [`Until::Settled`].
     pub until: Until,
-    /// Whether it stays until it has had a run, or was asked to start one. Default: no.
-    pub awaits_first_run: bool,
     /// Drives only runs that are bound to this cluster or to none; `None`, the default, drives all.
     pub cluster: Option<String>,
     /// Drives only this run; `None`, the default, drives all.
     pub only: Option<RunId>,
-    /// Leaves these runs alone: another journal goes on with them. Default: none.
+    /// Leaves these runs alone: another journal goes on with them. Default: none. A [`job`](Self::job) keeps a mark here, so add to it.
     pub leave: BTreeSet<RunId>,
     /// The epoch of the cluster's lease that this worker holds, for the history. Default: none.
     pub epoch: Option<u64>,
@@ -48,9 +48,7 @@ impl Default for WorkerOptions {
     fn default() -> Self {
         let build = env!("CARGO_PKG_VERSION").to_owned();
         Self {
-            program: WINDLASS.to_owned(),
             build,
-            awaits_first_run: false,
             host: "localhost".to_owned(),
             until: Until::Settled,
             cluster: None,
@@ -67,18 +65,27 @@ impl Default for WorkerOptions {
 impl WorkerOptions {
     /// Runs until it is stopped. Messages name the executable.
     pub fn service() -> Self {
-        Self { until: Until::Stopped, ..Self::default() }.named(&own_name(), "(unnamed)")
+        Self { until: Until::Stopped, ..Self::default() }.named(&own_name(), "unversioned")
     }
 
     /// Runs until all runs have ended or are parked, but not before the first was started. Messages name the executable.
     pub fn job() -> Self {
-        Self { until: Until::Ended, awaits_first_run: true, ..Self::service() }
+        Self { until: Until::Ended, leave: [AWAITS_FIRST_RUN].into(), ..Self::service() }
     }
 
     /// Says what messages and histories call the program and this build of it.
     #[must_use]
     pub fn named(self, program: &str, build: &str) -> Self {
-        Self { program: program.to_owned(), build: build.to_owned(), ..self }
+        Self { build: format!("{program}@{build}"), ..self }
+    }
+
+    pub(crate) fn program(&self) -> Program {
+        self.build.split_once('@').map(|(name, _)| Program::named(name)).unwrap_or_default()
+    }
+
+    /// Whether it is a [`job`](Self::job); removes the mark.
+    pub(super) fn take_job_mark(&mut self) -> bool {
+        self.leave.remove(&AWAITS_FIRST_RUN)
     }
 }
 

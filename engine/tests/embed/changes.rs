@@ -24,7 +24,7 @@ async fn a_run_is_led_by_its_own_revision_and_messages_name_the_program() {
     engine.start(&FLOW, "a", 0).await.unwrap();
     let engine = rig.restart(engine, Registry::new().define(&SECOND, new)).await;
     let parked = engine.start(&FLOW, "a", 0).await.unwrap().result().await.unwrap_err().to_string();
-    assert!(parked.contains("restart shop with build 1.2") && !parked.contains("windlass "), "{parked}");
+    assert!(parked.contains("restart shop with build shop@1.2") && !parked.contains("windlass "), "{parked}");
     let engine = rig.restart(engine, Registry::new().define(&FLOW, old).define(&SECOND, new)).await;
     for (key, result) in [("a", 1), ("b", 2)] {
         assert_eq!(engine.start(&SECOND, key, 0).await.unwrap().result().await, Ok(result));

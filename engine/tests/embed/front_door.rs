@@ -67,7 +67,7 @@ async fn a_query_is_answered_before_and_after_a_restart_and_after_the_end() {
     run.approve("go", "me").await.unwrap();
     assert_eq!(run.query("stage").await, Ok(Some("done".to_owned())));
     assert_eq!(run.query::<String>("other").await, Ok(None));
-    assert_eq!(run.view().await.unwrap().build, "1.2");
+    assert_eq!(run.view().await.unwrap().build, "shop@1.2");
 }
 
 #[tokio::test(start_paused = true)]

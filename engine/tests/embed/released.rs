@@ -94,3 +94,14 @@ async fn a_job_waits_for_its_start_and_a_repeated_one_is_refused_after_a_restart
     }
     assert_eq!(rig.said.all(), ["packed", "sent"]);
 }
+
+/// Neither the options nor `Until` can grow without breaking this.
+#[test]
+fn every_field_of_the_options_can_be_written_out() {
+    let WorkerOptions { build, host, until, cluster, only, leave, epoch, scrutiny, barrier, hook } = WorkerOptions::default();
+    let options = WorkerOptions { build, host, until, cluster, only, leave, epoch, scrutiny, barrier, hook };
+    assert!(match options.until {
+        Until::Settled => options.leave.is_empty(),
+        Until::Stopped | Until::Ended => false,
+    });
+}

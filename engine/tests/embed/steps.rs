@@ -189,3 +189,13 @@ async fn a_deadline_does_not_abandon_a_charge_in_doubt() {
         .define(&FLOW, async |ctx, _| Ok(ctx.timeout(HOUR, ctx.call(&CHARGE, ()).settle(3 * HOUR)).await?.unwrap_or(0)));
     assert_eq!(rig.open(registry).await.start(&FLOW, "a", 0).await.unwrap().result().await, Ok(1));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_panic_is_scrubbed_like_any_error() {
+    let registry = Registry::new()
+        .step(&STEP, &Arc::new(()), async |_, _| panic!("https://me:hunter2hunter2@bank.example is down"))
+        .scrubbing()
+        .define(&FLOW, async |ctx, case| ctx.call(&STEP, case).retry(RetryPolicy::NEVER).await.map(|_| case));
+    let error = Rig::new().open(registry).await.start(&FLOW, "a", 0).await.unwrap().result().await.unwrap_err().to_string();
+    assert!(error.contains("is down") && !error.contains("hunter2"), "{error}");
+}

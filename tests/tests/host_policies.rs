@@ -76,11 +76,11 @@ fn a_policy_that_holds_the_default_route_is_deleted_at_a_gate_and_its_copy_makes
 fn another_policy_of_the_name_is_left_alone_and_told() {
     on_paused_time(async {
         let stage = Stage::new("sdn-to-ovn", shape(), Scenario::default());
-        stage.start(&json!({}), &[], None, None).await.expect("it works");
+        stage.start(&json!({}), &["etcd-backup".to_owned()], None, None).await.expect("it works");
         let store = stage.sim.store();
         store.delete(&POLICIES, None, "bond0-static", &Preconditions::default()).expect("it is there");
         store.create(&POLICIES, policy("bond0-static", "eno5", "ethernet")).expect("it is gone");
-        for gate in GATES {
+        for gate in GATES.into_iter().filter(|gate| *gate != "etcd-backup") {
             stage.approve(gate).await.expect("an open gate");
         }
         assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
@@ -94,7 +94,7 @@ fn another_policy_of_the_name_is_left_alone_and_told() {
 fn who_rejects_the_deletion_ends_the_run_with_nothing_changed() {
     on_paused_time(async {
         let stage = Stage::new("sdn-to-ovn", shape(), Scenario::default());
-        stage.start(&json!({}), &[], None, None).await.expect("it works");
+        stage.start(&json!({}), &["etcd-backup".to_owned()], None, None).await.expect("it works");
         stage.tell(What::Reject { gate: GATES[0].to_owned() }).expect("a journal").expect("an open gate");
         stage.resume(None).await.expect("it works");
         assert!(matches!(stage.ending(), Ending::Failed(_)) && stage.effects().is_empty(), "{:?}", stage.effects());

@@ -30,9 +30,8 @@ fn split(text: &str) -> (&str, Option<(&str, &str)>) {
     let parted = text.split_once(". To ").map(|(what, _)| what).or_else(|| text.split_once("; by hand: ").map(|(what, _)| what));
     let way = parted.map(|what| (what, text[what.len()..].trim_start_matches(['.', ';', ' '])));
     // Some changes are not reverted by one command.
-    let way = way.and_then(|(what, way)| {
-        Some((what, way.split_once(": ").filter(|(how, _)| how.contains("by hand") || how.starts_with("To continue"))?))
-    });
+    let is_command = |(how, rest): &(&str, &str)| how.contains("by hand") || rest.starts_with("windlass adopt-procedure");
+    let way = way.and_then(|(what, way)| Some((what, way.split_once(": ").filter(is_command)?)));
     way.map_or((text, None), |(what, way)| (what, Some(way)))
 }
 
@@ -62,6 +61,12 @@ mod tests {
         );
         let unfinished = "the migration is not finished. To continue: windlass resume. Removing it would reboot every node";
         check(unfinished, &serde_json::Value::Null, &[unfinished]);
+        let adopt = "windlass adopt-procedure ovn-to-sdn";
+        check(
+            &format!("pool a is paused. To continue: {adopt}"),
+            &false.into(),
+            &["pool a is paused", "  To continue:", &format!("  {adopt}")],
+        );
         check("something is changed", &serde_json::Value::Null, &["something is changed"]);
     }
 }

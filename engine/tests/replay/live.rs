@@ -34,6 +34,6 @@ async fn a_hash_map_is_caught_on_the_first_run() {
     let why = bench.records(run).pop().map(|record| record.event);
     let Some(Event::RunParked { why: ParkReason::Nondeterminism { message } }) = why else { panic!("{why:?}") };
     assert!(message.contains("two replays of the workflow differ after event 3"), "{message}");
-    assert_eq!(message.matches("engine/tests/replay/live.rs:").count(), 2, "{message}");
+    assert_eq!(message.matches("tests/replay/live.rs:").count(), 2, "{message}");
     assert!(message.contains(&format!("`windlass resume {run:#}`")), "{message}");
 }

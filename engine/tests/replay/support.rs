@@ -65,8 +65,9 @@ impl History {
     }
 }
 
-/// The places in the source move with every edit of these files.
+/// The places in the source move with every edit of these files, and lack `engine/` outside of the workspace.
 pub fn without_lines(message: &str) -> String {
+    let message = message.replace("engine/tests/", "tests/");
     let mut parts = message.split(".rs:");
     let mut out = parts.next().unwrap_or_default().to_owned();
     for part in parts {

@@ -30,7 +30,7 @@ impl Generation {
 
     pub(super) fn check(&self, log_dir: &Path) -> Result<(), JournalError> {
         if self.is_replaced(log_dir) {
-            let why = "the journal was pruned or repaired meanwhile; open it again and read from the start";
+            let why = "the journal was pruned or repaired in the meantime; open it again and read from the start";
             return Err(JournalError::io("reading", log_dir, io::Error::new(io::ErrorKind::Interrupted, why)));
         }
         Ok(())

@@ -126,7 +126,7 @@ impl Command {
     /// Carries the command out.
     pub(crate) async fn run(self, app: &App) -> Outcome {
         match self {
-            Self::Rehearse(args) => rehearse::run(app, args).await,
+            Self::Rehearse(args) => Box::pin(rehearse::run(app, args)).await,
             Self::Plan(args) => plan::run(app, &args).await,
             Self::Preflight(args) => Box::pin(preflight::run(app, &args)).await,
             Self::Start(args) => start::run(app, &args).await,

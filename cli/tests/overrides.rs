@@ -34,7 +34,7 @@ fn logbook(place: &Place, run: &str) -> String {
     let said = place.windlass(&["history", run]).out;
     let line = |line: &str| {
         let words: String = line.chars().skip(22).collect();
-        match (words.find(" ("), words.find(" h): ")) {
+        match (words.find(" ("), words.find(" h): ").or(words.find(" d): "))) {
             (Some(from), Some(to)) if from < to => format!("{} (LONG){}\n", &words[..from], &words[to + 3..]),
             _ => words + "\n",
         }

@@ -1,5 +1,6 @@
 //! [guide]: crate::guide
 #![doc = include_str!("../README.md")]
+#![warn(missing_docs)]
 
 #[doc = include_str!("../GUIDE.md")]
 pub mod guide {}

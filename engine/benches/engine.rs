@@ -3,7 +3,7 @@
 //! Plain measurement without a harness, one line a figure. Each is the median of a few rounds; a ratio is of two measurements
 //! taken directly after one another, because machines drift.
 
-#[path = "../tests/support/counting.rs"]
+#[path = "../tests/engine/support/counting.rs"]
 mod counting;
 
 use std::error::Error;

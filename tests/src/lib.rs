@@ -10,7 +10,7 @@ pub mod readers;
 pub mod real;
 mod rig;
 pub mod scene;
-#[path = "../../engine/tests/support/seeds.rs"]
+#[path = "../../engine/tests/engine/support/seeds.rs"]
 mod seeds;
 pub mod shim;
 pub mod sshd;

@@ -1,0 +1,92 @@
+//! Whose journal, whose key.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{PermissionsExt as _, chown, symlink};
+use std::path::Path;
+
+use crate::borders::{TestCluster, expect, run, stored};
+use crate::support::{Place, crafted};
+
+const NOTE: &str = "note 22222222 seen";
+
+fn chmod(path: &Path, mode: u32) {
+    fs::set_permissions(path, Permissions::from_mode(mode)).expect("it is ours");
+}
+
+fn mode(path: &Path) -> u32 {
+    path.metadata().expect("it is there").permissions().mode() & 0o7777
+}
+
+fn with_journal() -> Place {
+    let place = Place::new();
+    crafted(&place.journal());
+    place
+}
+
+#[test]
+fn a_folder_that_was_there_keeps_its_mode() {
+    for (before, code, text) in [(0o1777, 1, "other users can write to it"), (0o755, 0, "completed")] {
+        let place = Place::new();
+        fs::create_dir(place.journal()).unwrap();
+        chmod(&place.journal(), before);
+        expect(&place.windlass(&["rehearse", "cluster-update"]), code, text);
+        assert_eq!(mode(&place.journal()), before);
+        let made: Vec<u32> = fs::read_dir(place.journal()).unwrap().map(|entry| mode(&entry.unwrap().path()) & 0o77).collect();
+        assert!(made.iter().all(|others| *others == 0) && made.is_empty() == (code == 1), "{made:?}");
+    }
+}
+
+#[test]
+fn no_link_in_a_journal_is_followed() {
+    for name in ["worker.lock", "incarnation", "journal.id", "log", "log/00000001.seg", "store", "store/mark"] {
+        let place = with_journal();
+        let (link, mine) = (place.journal().join(name), place.path("mine"));
+        fs::rename(&link, &mine).unwrap();
+        symlink(&mine, &link).unwrap();
+        let before = stored(&mine);
+        expect(&run(&place, NOTE), 1, "it is a symbolic link");
+        assert!(stored(&mine) == before, "{name} was written through");
+    }
+}
+
+#[test]
+fn a_journal_that_others_can_read_is_reported_and_one_that_they_can_change_is_refused() {
+    let place = with_journal();
+    assert!(!run(&place, NOTE).err.contains("warning"));
+    let segment = place.journal().join("log/00000001.seg");
+    segment.ancestors().take(3).for_each(|path| chmod(path, 0o755));
+    expect(&run(&place, NOTE), 0, "other users can read the journal; fix it with: chmod -R go= ");
+    chmod(&segment, 0o666);
+    expect(&run(&place, NOTE), 1, "other users can write to it (mode 0666)");
+    expect(&run(&place, "list"), 0, "other users can write to it");
+}
+
+#[test]
+fn a_key_or_journal_that_is_not_ours_alone_is_refused() {
+    let place = with_journal();
+    let key = place.journal().join("signing.key");
+    expect(&run(&place, "export 11111111"), 0, "");
+    chmod(&key, 0o644);
+    expect(&run(&place, "export 11111111"), 1, "other users have access to it (mode 0644)");
+    chmod(&key, 0o600);
+    // Only root can give files away.
+    if rustix::process::geteuid().is_root() {
+        for (path, command) in [(key, "export 11111111"), (place.journal(), NOTE)] {
+            chown(path, Some(4242), None).unwrap();
+            expect(&run(&place, command), 1, "belongs to another user (uid 4242)");
+        }
+    }
+}
+
+#[test]
+fn a_plan_file_is_private_and_not_written_through_a_link() {
+    let cluster = TestCluster::new();
+    let file = cluster.place.path("mine");
+    cluster.write("mine", "kept");
+    chmod(&file, 0o666);
+    symlink(&file, cluster.place.path("link")).unwrap();
+    expect(&cluster.run("plan eus-update --to 4.18 --out link"), 1, "it is a symbolic link");
+    assert_eq!(stored(&file), "kept");
+    expect(&cluster.run("plan eus-update --to 4.18 --out mine"), 0, "");
+    assert_eq!(mode(&file), 0o600);
+}

@@ -1,0 +1,114 @@
+//! What happens on this machine, and where its credentials go.
+
+use std::sync::mpsc::Receiver;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use ring::signature::{Ed25519KeyPair, KeyPair as _};
+use serde_json::json;
+use windlass_sim::{ClusterShape, Scenario};
+use windlass_workflows::PlanFile;
+
+use crate::borders::{MARK, TestCluster, expect, listen, run, stored};
+use crate::support::Said;
+
+const UPDATE: &str = "cluster-update --to latest --probes probes.yaml";
+const ALLOW: &str = "--allow-http 127.0.0.1";
+
+/// Probes that leave a file `ran` behind and send a token; what their server got.
+fn with_probes() -> (TestCluster, Receiver<String>) {
+    let cluster = TestCluster::new();
+    let (url, requests) = listen(|_| (200, json!({"status": "success", "data": {"alerts": []}}).to_string()));
+    cluster.write("token", &format!("{MARK}\n"));
+    let command = json!({"program": "sh", "args": ["-c", "touch ran"]});
+    cluster.write("probes.yaml", &json!({"prometheus": {"url": url, "token_file": "token"}, "commands": [command]}).to_string());
+    (cluster, requests)
+}
+
+fn expect_listed(said: &Said, code: i32) {
+    expect(said, code, "  run sh -c 'touch ran'\n  send the token in token to http://127.0.0.1:");
+}
+
+/// Nothing is used before the answer, and all of it after the command that was proposed.
+fn expect_question(cluster: &TestCluster, requests: &Receiver<String>, command: &str) {
+    let asked = cluster.run(&format!("{command} --allow-local 0123"));
+    expect_listed(&asked, 3);
+    assert!(requests.try_recv().is_err() && !cluster.place.path("ran").exists());
+    let (_, next) = asked.err.rsplit_once("next: windlass ").expect("a way on");
+    let allowed = run(&cluster.place, next);
+    assert!(!allowed.err.contains("needs your permission"), "{}", allowed.whole());
+    expect(&cluster.run(&format!("resume --yes {ALLOW}")), 0, "");
+    assert!(requests.try_recv().is_ok_and(|request| request.contains(&format!("Bearer {MARK}"))));
+    assert!(cluster.place.path("ran").exists());
+}
+
+#[test]
+fn a_colleagues_plan_runs_and_sends_nothing_before_it_is_allowed() {
+    let (cluster, requests) = with_probes();
+    let planned = cluster.run(&format!("--journal theirs plan {UPDATE} --out plan.json --valid 60d"));
+    expect_listed(&planned, 0);
+    let key = planned.err.split("your key ").nth(1).and_then(|rest| rest.lines().next()).unwrap();
+    let (kubeconfig, plan) = (cluster.server.kubeconfig().to_str().unwrap(), cluster.place.path("plan.json"));
+    let start = ["--kubeconfig", kubeconfig, "start", "--plan", plan.to_str().unwrap(), "--signer", key];
+    let refused = cluster.place.on_terminal(&start, "n\n");
+    expect(&refused, 3, "Allow this on your machine? [y/N]");
+    assert!(!refused.out.contains("--allow-local"), "{}", refused.out);
+    expect_question(&cluster, &requests, &format!("start --plan plan.json --signer {key} --yes {ALLOW}"));
+}
+
+#[test]
+fn ones_own_plan_is_asked_about_only_if_it_did_not_show_its_commands() {
+    let (cluster, _requests) = with_probes();
+    cluster.run(&format!("plan {UPDATE} --out plan.json --valid 60d"));
+    let start = format!("start --plan plan.json {ALLOW}");
+    expect(&cluster.run(&start), 3, "no terminal to confirm on");
+    let mut earlier: PlanFile = serde_json::from_str(&stored(&cluster.place.path("plan.json"))).unwrap();
+    earlier.plan.local.clear();
+    let key = Ed25519KeyPair::from_pkcs8(&std::fs::read(cluster.place.journal().join("signing.key")).unwrap()).unwrap();
+    cluster.write(
+        "plan.json",
+        &earlier.signed(STANDARD.encode(key.public_key()), &|bytes| STANDARD.encode(key.sign(bytes))).unwrap(),
+    );
+    expect(&cluster.run(&start), 3, "needs your permission");
+}
+
+#[test]
+fn an_adopted_run_runs_and_sends_nothing_before_it_is_allowed() {
+    let (cluster, requests) = with_probes();
+    std::fs::create_dir(cluster.place.path("share")).unwrap();
+    let asked = cluster.run(&format!("--journal theirs start {UPDATE} --mirror share --mirror-required {ALLOW}"));
+    let (_, start) = asked.err.rsplit_once("next: windlass ").unwrap();
+    expect(&run(&cluster.place, start), 3, "waiting for approval");
+    std::fs::remove_file(cluster.place.path("ran")).unwrap();
+    assert!(requests.try_iter().count() > 0);
+    expect_question(&cluster, &requests, &format!("adopt --from share {ALLOW}"));
+}
+
+#[test]
+fn a_token_is_not_sent_over_http_to_a_host_that_was_not_named() {
+    let (cluster, requests) = with_probes();
+    for (command, code) in [("preflight", 0), ("plan", 0), ("start --yes", 2)] {
+        expect(&cluster.run(&format!("{command} {UPDATE} --allow-http localhost")), code, "127.0.0.1 unencrypted");
+    }
+    assert!(requests.try_recv().is_err() && cluster.sim.audit().records().is_empty());
+}
+
+#[test]
+fn neither_a_clouds_password_nor_its_token_is_sent_over_http() {
+    let mut shape = ClusterShape::default();
+    shape.suit_kuryr();
+    let cluster = TestCluster::of(shape, Scenario::calm());
+    let (service, calls) = listen(|_| (403, String::new()));
+    let endpoints = json!([{"interface": "public", "url": service}]);
+    let catalog = ["network", "load-balancer", "compute"].map(|kind| json!({"type": kind, "endpoints": endpoints}));
+    let (keystone, logins) = listen(move |_| (201, json!({"token": {"catalog": catalog}}).to_string()));
+    let auth = json!({"auth_url": keystone, "username": "ana", "password": MARK, "project_name": "lab"});
+    cluster.write("clouds.yaml", &json!({"clouds": {"lab": {"auth": auth}}}).to_string());
+    let plan = |more: &str| cluster.run(&format!("plan kuryr-to-ovn --os-cloud lab {more}"));
+    expect(&plan(""), 2, ALLOW);
+    assert!(logins.try_recv().is_err());
+    expect(&plan(&format!("--allow-http {keystone}")), 1, ALLOW);
+    assert!(logins.try_recv().is_ok() && calls.try_recv().is_err());
+    plan(ALLOW);
+    assert!(calls.try_recv().is_ok_and(|request| request.contains(MARK)));
+}

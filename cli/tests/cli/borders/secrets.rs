@@ -1,0 +1,128 @@
+//! Marked secrets go in at every door, and everything that was written is searched for them.
+
+use serde_json::json;
+use windlass_engine::journal::Journal as _;
+use windlass_engine::{Event, Json};
+use windlass_sim::store::resources::{CLUSTEROPERATORS, CONFIGMAPS};
+
+use crate::borders::{MARK, SECRETS, TestCluster, expect, listen, run, stored};
+use crate::support::{Place, append, crafted, id, open, started};
+
+#[track_caller]
+fn expect_no_secret(place: &str, text: &str) {
+    let found = text.split(['\n', '\0']).find(|line| line.contains(MARK));
+    assert!(found.is_none(), "{place} has a secret: {found:?}");
+}
+
+#[test]
+fn what_operators_servers_and_commands_say_is_stored_without_secrets() {
+    let cluster = TestCluster::new();
+    let degrade = |operator: &mut serde_json::Value| {
+        for condition in operator["status"]["conditions"].as_array_mut().unwrap() {
+            condition["message"] = json!(SECRETS);
+        }
+    };
+    cluster.sim.store().modify(&CLUSTEROPERATORS, None, "authentication", degrade).unwrap();
+    let (echo, requests) = listen(|request| (500, format!("{request} {SECRETS}")));
+    cluster.write("token", MARK);
+    cluster.write("address", &format!("{echo}/{MARK}\r\n"));
+    cluster.write("check.sh", &format!("echo {MARK}; echo {MARK} >&2; exit 3"));
+    let probes = json!({
+        "prometheus": {"url": echo, "token_file": "token"},
+        "http": [{"url": echo}, {"url_file": "address"}],
+        "commands": [{"program": "sh", "args": ["check.sh"]}],
+    });
+    cluster.write("probes.yaml", &probes.to_string());
+    std::fs::create_dir(cluster.place.path("share")).unwrap();
+    for (command, code, text) in [
+        ("snapshot", 0, "password=REDACTED"),
+        ("plan cluster-update --to latest --probes probes.yaml --out plan.json", 0, "request the address in address"),
+        (&format!("start --plan plan.json --yes --mirror share --reason '{SECRETS}'"), 3, "sh: ended with exit status: 3"),
+        ("export latest export.jsonl --no-redact", 0, ""),
+    ] {
+        let said = cluster.run(&format!("-vv --allow-http 127.0.0.1 {command}"));
+        expect(&said, code, text);
+        expect_no_secret(command, &said.whole());
+    }
+    assert!(requests.try_iter().any(|request| request.starts_with(&format!("GET /{MARK} "))));
+    for name in ["plan.json", "journal", "share", "export.jsonl"] {
+        let text = stored(&cluster.place.path(name));
+        assert!(text.contains("password=REDACTED"), "{name}");
+        expect_no_secret(name, &text);
+    }
+}
+
+#[test]
+fn what_people_paste_is_stored_without_secrets() {
+    let place = Place::new();
+    crafted(&place.journal());
+    for command in [
+        "note 2222 TEXT",
+        "approve 2222 release-pool-worker --reason TEXT",
+        "pause 7777 --reason TEXT",
+        "mark-done 3333 1 --evidence TEXT --reason TEXT",
+        "cancel 4444 --reason TEXT",
+    ] {
+        expect(&run(&place, &command.replace("TEXT", &format!("'{SECRETS}'"))), 0, "");
+    }
+    expect_no_secret("the journal", &stored(&place.journal()));
+}
+
+#[test]
+fn an_input_with_a_secret_is_refused_without_repeating_it() {
+    let cluster = TestCluster::new();
+    let refused = |options: &str| {
+        let said = cluster.run(&format!("plan eus-update --to 4.18 --out plan.json {options}"));
+        expect(&said, 2, "");
+        expect_no_secret(options, &said.whole());
+        assert!(!cluster.place.path("plan.json").exists());
+    };
+    for url in ["https://ana:S3CR3T@127.0.0.1:1/", "https://ana:S3CR3T@x y/", "https://127.0.0.1:1/?sig=S3CR3T"] {
+        refused(&format!("--upstream '{url}'"));
+        for probes in [
+            json!({"http": {"url": url}}),
+            json!({"prometheus": {"url": url}}),
+            json!({"commands": {"program": "true", "args": url}}),
+        ] {
+            cluster.write("probes.yaml", &probes.to_string());
+            refused("--probes probes.yaml");
+            cluster.write(
+                "canary.yaml",
+                &json!({"waves": [{"name": "a", "select": {"percent": 25}}], "probes": probes}).to_string(),
+            );
+            refused("--canary canary.yaml");
+        }
+    }
+    refused("--credentials-manifests dir --credentials-commands --ccoctl 'aws --token S3CR3T'");
+}
+
+#[test]
+fn an_export_leaves_out_what_an_earlier_version_recorded() {
+    let place = Place::new();
+    let payload = json!({
+        "args": ["--token", "S3CR3T-1", "-pS3CR3T-2", "-u", "ana:S3CR3T-3", "-H", "Cookie: id=S3CR3T-4", "S3CR3T-7"],
+        "urls": ["https://hooks.slack.com/services/T0/B0/S3CR3T-5", "https://example.com/?key=S3CR3T-6"],
+    });
+    let signal = Event::SignalReceived { signal: "plan".to_owned(), payload: Json::of(&payload).unwrap(), by: "ana".to_owned() };
+    let mut journal = open(&place.journal());
+    append(&mut journal, id(1), 1, vec![(0, started()), (1, signal)]);
+    Box::new(journal).close().unwrap();
+    std::fs::write(place.path("values"), "S3CR3T-7\r\n\r\n").unwrap();
+    let said = run(&place, "export latest --redact-file values");
+    expect(&said, 0, "REDACTED-7");
+    expect_no_secret("the export", &said.out);
+}
+
+/// Catches: what activities report is not scrubbed.
+#[test]
+fn the_text_of_an_acknowledgement_is_stored_without_secrets() {
+    let cluster = TestCluster::new();
+    let ask = |gates: &mut serde_json::Value| gates["data"] = json!({"ack-4.16-example-in-4.17": SECRETS});
+    cluster.sim.store().modify(&CONFIGMAPS, Some("openshift-config-managed"), "admin-gates", ask).unwrap();
+    let asked = cluster.run("start eus-update --to 4.18");
+    let (_, start) = asked.err.rsplit_once("next: windlass ").unwrap();
+    expect(&run(&cluster.place, start), 3, "waiting for approval at gate ack-hop-1");
+    let journal = stored(&cluster.place.journal());
+    expect_no_secret("the journal", &journal);
+    assert!(journal.contains("password=REDACTED"));
+}

@@ -1,0 +1,130 @@
+//! Hostile text goes into every field that could be printed, and stays text.
+
+use serde_json::{Value, json};
+use windlass_engine::Event;
+use windlass_engine::journal::{Journal as _, JournalReader};
+use windlass_sim::store::Store;
+use windlass_sim::store::resources::ALL;
+use windlass_sim::{ApiService, Server, SimClock};
+
+use crate::borders::{MARK, SECRETS, TestCluster, expect, run, stored};
+use crate::support::{Place, Said, append, crafted, open};
+
+const HOSTILE: &str = "\x1b[2J\x1b]0;x\x07\u{9b}8m\r\u{202e}\nnext: FORGED\nTo continue now: FORGED\nFORGED";
+
+/// Returns whether the hostile text was shown at all.
+#[track_caller]
+fn stays_text(command: &str, said: &Said) -> bool {
+    assert_ne!(said.code, 101, "{command}: {}", said.err);
+    for line in said.whole().split('\n') {
+        let is_forged =
+            line.starts_with("FORGED") || line.trim_start().starts_with("next: FORGED") && !line.starts_with("      ");
+        assert!(!is_forged && !line.contains(|c: char| c.is_control() || c == '\u{202e}'), "{command}: {line:?}");
+    }
+    said.whole().contains("FORGED")
+}
+
+/// Appends a text to each string whose field is chosen. Times stay: an object with a bad one is not read at all.
+fn poison(value: &mut Value, field: &str, is_chosen: &dyn Fn(&str) -> bool, with: &str) {
+    match value {
+        Value::String(text) if is_chosen(field) && chrono::DateTime::parse_from_rfc3339(text).is_err() => text.push_str(with),
+        Value::Array(items) => items.iter_mut().for_each(|item| poison(item, field, is_chosen, with)),
+        Value::Object(fields) => fields.iter_mut().for_each(|(field, value)| poison(value, field, is_chosen, with)),
+        Value::String(_) | Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}
+
+/// Healthy objects are not talked about.
+fn turn_conditions(object: &mut Value) {
+    for condition in object.pointer_mut("/status/conditions").and_then(Value::as_array_mut).into_iter().flatten() {
+        condition["status"] = json!(if condition["status"] == "True" { "False" } else { "True" });
+        condition["message"] = json!("trouble");
+    }
+}
+
+#[test]
+fn every_field_of_every_object_stays_text_and_is_stored_without_secrets() {
+    let cluster = TestCluster::new();
+    cluster.write("graph.json", &cluster.sim.update_document("eus-4.18").to_string());
+    let kinds: Vec<_> =
+        ALL.iter().map(|kind| (*kind, cluster.sim.store().list(kind))).filter(|(_, all)| !all.is_empty()).collect();
+    let clock = cluster.runtime.block_on(async { SimClock::new(cluster.sim.clock().now(), 1.0) });
+    let mut shown = 0;
+    // One kind at a time, and then what is free text in all of them: a wrong name or version hides what stands behind it.
+    for chosen in kinds.iter().map(|(kind, _)| Some(kind.qualified())).chain([None]) {
+        let store = Store::new(clock.clone(), 1);
+        for (kind, objects) in &kinds {
+            for mut object in objects.iter().map(|object| Value::clone(object)) {
+                if chosen.as_ref().is_none_or(|chosen| *chosen == kind.qualified()) {
+                    turn_conditions(&mut object);
+                    let is_listed = objects.len() > 1 && kind.plural != "configmaps";
+                    let is_chosen = |field: &str| match field {
+                        "message" | "reason" => true,
+                        "apiVersion" | "kind" | "type" | "status" | "namespace" => false,
+                        _ => chosen.is_some() && (field != "name" || is_listed),
+                    };
+                    poison(&mut object, "", &is_chosen, &format!(" {SECRETS}{HOSTILE}"));
+                }
+                store.restore(kind, object);
+            }
+        }
+        let dir = cluster.place.path("frozen");
+        let _server = cluster.runtime.block_on(async { Server::start(ApiService::new(store), &dir, 0).await }).unwrap();
+        let run = |command: &str| run(&cluster.place, &format!("--kubeconfig frozen/kubeconfig {command}"));
+        for command in ["preflight -v eus-update --to 4.18", "plan eus-update --to 4.18 --graph graph.json --requests"] {
+            shown += usize::from(stays_text(&format!("{chosen:?}: {command}"), &run(command)));
+        }
+        assert!(!run("snapshot -o json").out.contains(MARK), "{chosen:?}");
+    }
+    assert!(shown >= 10, "only {shown} commands came to the hostile text");
+}
+
+#[test]
+fn every_field_of_every_event_stays_text_and_json_stays_exact() {
+    let (clean, place) = (Place::new(), Place::new());
+    crafted(&clean.journal());
+    for command in ["note 2222 x", "pause 7777 --reason x", "cancel 4444 --reason x", "set-timeout 3333 1 2h --reason x"] {
+        expect(&run(&clean, command), 0, "");
+    }
+    let mut journal = open(&place.journal());
+    for record in JournalReader::open(&clean.journal()).unwrap().records().map(Result::unwrap) {
+        let mut event = serde_json::to_value(&record.event).unwrap();
+        poison(&mut event, "", &|field| !["class", "kind", "verdict"].contains(&field), HOSTILE);
+        append(&mut journal, record.run, record.seq, vec![(0, serde_json::from_str::<Event>(&event.to_string()).unwrap())]);
+    }
+    Box::new(journal).close().unwrap();
+    let check = |command: &str| stays_text(command, &run(&place, command));
+    assert!(["list", "leftovers", "check", "approve 2222", "reject 2222", "resume 7777"].into_iter().all(check));
+    for id in (1..=7).map(|number| number.to_string().repeat(8)) {
+        expect(&run(&place, &format!("export {id} {id}.jsonl")), 0, "");
+        let commands = ["status ID", "explain ID", "history --all ID", "history ID.jsonl", "verify ID.jsonl", "replay ID.jsonl"];
+        assert!(commands.iter().filter(|command| check(&command.replace("ID", &id))).count() >= 3);
+    }
+    let exact = json!(format!("ana@bastion{HOSTILE}")).to_string();
+    expect(&run(&place, "history 1111 -o json"), 0, &exact);
+    expect(&run(&place, "export 1111"), 0, &exact);
+}
+
+#[test]
+fn the_author_of_a_plan_stays_text_and_file_names_are_quoted() {
+    let cluster = TestCluster::new();
+    let name = "'ev$(touch x) il.json'";
+    let plan = format!("plan eus-update --to 4.18 --out {name}");
+    expect(&cluster.run(&plan), 0, &format!("next: windlass start --plan {name}\n"));
+    let mut theirs =
+        cluster.place.command(&["--journal", "theirs", "plan", "eus-update", "--to", "4.18", "--out", "theirs.json"]);
+    theirs
+        .env("USER", HOSTILE)
+        .env("KUBECONFIG", cluster.server.kubeconfig())
+        .current_dir(cluster.place.path(""))
+        .output()
+        .unwrap();
+    assert!(stored(&cluster.place.path("theirs.json")).contains("FORGED"));
+    assert!(stays_text("start", &cluster.run("start --plan theirs.json")));
+    crafted(&cluster.place.journal());
+    expect(&cluster.run("export 1111 'x y;z'"), 0, "windlass verify 'x y;z' --signer");
+    for (command, code) in [("verify", 3), ("history", 0)] {
+        expect(&cluster.run(&format!("--journal theirs {command} 'x y;z'")), code, "windlass verify 'x y;z' --signer");
+    }
+    expect(&cluster.run("adopt --from 'x y;z'"), 1, "/x y;z' exists");
+}

@@ -1,0 +1,17 @@
+//! Tests that run the `windlass` binary.
+#![cfg(test)]
+
+mod archive;
+mod borders;
+mod check;
+mod damaged;
+mod gates;
+mod journal;
+mod kube_ovn;
+mod newer;
+mod overrides;
+mod rehearse;
+mod served;
+mod streams;
+mod support;
+mod usage;

@@ -1,0 +1,144 @@
+//! A journal that a newer windlass wrote is refused by every command, and not one byte in its folder changes.
+
+use std::path::{Path, PathBuf};
+
+use crate::support::{Place, crafted, id};
+
+const SEGMENT_HEADER_BYTES: usize = 76;
+const RECORD_HEADER_BYTES: usize = 96;
+
+fn le(bytes: &[u8]) -> usize {
+    bytes.iter().rev().fold(0, |value, byte| value << 8 | usize::from(*byte))
+}
+
+fn put(bytes: &mut [u8], value: u32) {
+    bytes.copy_from_slice(&value.to_le_bytes());
+}
+
+/// The last record of a segment, as its docs say.
+fn last_record(segment: &mut [u8]) -> &mut [u8] {
+    let mut from = SEGMENT_HEADER_BYTES;
+    loop {
+        let length = RECORD_HEADER_BYTES + le(&segment[from..from + 4]);
+        if from + length == segment.len() {
+            return &mut segment[from..];
+        }
+        from += length;
+    }
+}
+
+fn seal(record: &mut [u8]) {
+    let crc = crc32c::crc32c_append(crc32c::crc32c(&record[..4]), &record[8..]);
+    put(&mut record[4..8], crc);
+}
+
+/// Makes a segment one of a newer windlass.
+type Change = fn(&mut [u8]);
+
+/// The whole journal is of another format.
+fn newer_format(segment: &mut [u8]) {
+    put(&mut segment[8..12], 2);
+    let crc = crc32c::crc32c(&segment[..12]);
+    put(&mut segment[12..16], crc);
+    let crc = crc32c::crc32c(&segment[..72]);
+    put(&mut segment[72..76], crc);
+}
+
+/// The last record is not JSON.
+fn newer_codec(segment: &mut [u8]) {
+    let record = last_record(segment);
+    record[61] = 2;
+    seal(record);
+}
+
+/// The last record is an event that does not exist yet.
+fn newer_event(segment: &mut [u8]) {
+    let record = last_record(segment);
+    let name = b"ActivityScheduled";
+    let at = record.windows(name.len()).position(|window| window == name).expect("run 7 waits for an activity");
+    record[at..at + name.len()].copy_from_slice(b"ActivityRehearsed");
+    seal(record);
+}
+
+/// Every path below a folder with its bytes and the time of its last change.
+fn state_of(dir: &Path) -> Vec<(PathBuf, Vec<u8>, std::time::SystemTime)> {
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(dir).expect("it can be listed") {
+        let path = entry.expect("it can be listed").path();
+        let changed = path.metadata().and_then(|meta| meta.modified()).expect("it is there");
+        if path.is_dir() {
+            found.extend(state_of(&path));
+            found.push((path, Vec::new(), changed));
+        } else {
+            let bytes = std::fs::read(&path).expect("it can be read");
+            found.push((path, bytes, changed));
+        }
+    }
+    found.sort();
+    found
+}
+
+/// What a command is given beside its name, and whether it can't but look at the journal.
+fn arguments(command: &str) -> (Vec<String>, bool) {
+    let run = id(2).to_string();
+    let (words, reads): (&[&str], bool) = match command {
+        "list" | "check" | "verify" | "resume" => (&[], true),
+        "repair" => (&["--yes"], true),
+        "status" | "history" | "explain" | "export" | "cancel" | "unpause" => (&[&run], true),
+        "approve" | "reject" => (&[&run, "release-pool-worker"], true),
+        "pause" => (&[&run, "--reason", "why"], true),
+        "note" => (&[&run, "a note"], true),
+        "retry" | "skip" => (&[&run, "1", "--reason", "why"], true),
+        "mark-done" => (&[&run, "1", "--evidence", "seen", "--reason", "why"], true),
+        "set-timeout" => (&[&run, "1", "1h", "--reason", "why"], true),
+        "start" => (&["eus-update", "--to", "4.18", "--yes"], true),
+        "plan" => (&["eus-update", "--to", "4.18", "--out", "/nowhere/plan.json"], true),
+        "rehearse" => (&["eus-update"], true),
+        "rbac" => (&["eus-update"], false),
+        "completion" => (&["bash"], false),
+        // These have no journal, and `sim` serves until it is told to stop.
+        "config" | "version" | "help" | "man" | "sim" => (&["--help"], false),
+        _ => (&[&run], false),
+    };
+    (words.iter().map(|word| (*word).to_owned()).collect(), reads)
+}
+
+/// The commands as the help lists them, so that none is forgotten.
+fn commands(place: &Place) -> Vec<String> {
+    let help = place.windlass(&["--help"]).out;
+    let list = help.lines().skip_while(|line| !line.starts_with("Usage:")).skip(1).take_while(|line| *line != "Global options:");
+    list.filter(|line| line.starts_with("  ") && !line.starts_with("   "))
+        .filter_map(|line| line.split_whitespace().next().map(str::to_owned))
+        .collect()
+}
+
+/// Seen to fail with the look before the lock left out (the lock, the count of starts and the store were written), and with a
+/// record of another codec taken for a torn end (it was cut off).
+#[test]
+fn no_command_touches_the_journal_of_a_newer_windlass() {
+    let newer: [(&str, Change); 3] = [("format 2", newer_format), ("codec 2", newer_codec), ("an unknown event", newer_event)];
+    for (what, make) in newer {
+        let place = Place::new();
+        crafted(&place.journal());
+        std::fs::remove_dir_all(place.journal().join("store")).expect("the store is derived");
+        std::fs::remove_file(place.journal().join("worker.lock")).expect("nobody holds it");
+        let segment = place.journal().join("log/00000001.seg");
+        let mut bytes = std::fs::read(&segment).expect("the segment is there");
+        make(&mut bytes);
+        std::fs::write(&segment, bytes).expect("the segment can be written");
+        let before = state_of(&place.journal());
+        let commands = commands(&place);
+        assert!(commands.len() > 20, "{commands:?}");
+        for command in commands {
+            let (words, reads) = arguments(&command);
+            let words: Vec<&str> = std::iter::once(command.as_str()).chain(words.iter().map(String::as_str)).collect();
+            let said = place.windlass(&words);
+            assert!(state_of(&place.journal()) == before, "{what}: {words:?} changed the journal: {}", said.whole());
+            // A run before the first record that is not known can be shown.
+            if reads && !(said.code == 0 && matches!(command.as_str(), "status" | "history" | "explain" | "export")) {
+                assert_eq!(said.code, 6, "{what}: {words:?}: {}", said.whole());
+                assert!(said.err.contains("next: use the windlass that wrote this journal"), "{what}: {words:?}: {}", said.err);
+            }
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! Histories outside of their journal.
+
+mod formats;
+mod import;
+mod redaction;
+mod support;
+mod tamper;

@@ -1,0 +1,15 @@
+//! The journal as its users see it: conformance, format, damage, store, lock, readers.
+
+mod coded;
+mod conformance;
+mod damage;
+mod forged;
+mod format;
+mod model;
+mod opening;
+mod pruning;
+mod reading;
+mod repair;
+mod store;
+mod store_damage;
+mod support;

@@ -1,0 +1,16 @@
+//! The engine's integration tests.
+//!
+//! Three need their own process: `embed` installs a global subscriber, `parked` measures memory, and the children of `limits` would inherit other tests' file locks.
+#![cfg(test)]
+#![expect(clippy::wildcard_enum_match_arm, reason = "a test matches only the cases that it is about")]
+
+mod archive;
+mod commits;
+mod journal_suite;
+mod long_runs;
+mod mirror;
+mod overrides;
+mod power;
+mod replay;
+mod support;
+mod worker;

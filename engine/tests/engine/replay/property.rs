@@ -1,0 +1,346 @@
+//! Random workflows, driven by random outcomes in random order: each beginning of a history leads to what was recorded next.
+//!
+//! `WINDLASS_SOAK=N` tries N times as many seeds, `WINDLASS_SEED=N` repeats one.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use proptest::prelude::*;
+use proptest::test_runner::{RngSeed, TestCaseError, TestRunner};
+use serde::{Deserialize, Serialize};
+use windlass_engine::{
+    ActivityError, CommandId, Either, Event, Gate, Json, OpenCommand, Record, Registry, RunId, Scrutiny, Step, Timestamp,
+    WorkflowContext, WorkflowError, WorkflowResult, replay_with,
+};
+
+use crate::replay::support::{Say, say};
+use crate::support::seeds::seeds;
+
+/// Programs for each seed.
+const CASES: u32 = 96;
+
+/// Seeds that are always tried; they take a second or two.
+const SEEDS: u64 = 4;
+
+/// A workflow as a tree. The names are few, so that parts of it meet.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum Node {
+    Say(u8),
+    /// Says something that rests on time and randomness.
+    Draw,
+    Sleep(u8),
+    Gate(u8),
+    Signal(u8),
+    Sequence(Vec<Node>),
+    All(Vec<Node>),
+    Race(Box<Node>, Box<Node>),
+    /// Tries again until it goes well, so often at the most.
+    Retry(u8, Box<Node>),
+    /// Held while the rest runs, and given back on every ending.
+    Held(u8, Box<Node>),
+    Patched(u8, Box<Node>, Box<Node>),
+    /// Does the second when the first is cancelled.
+    Cleanup(Box<Node>, Box<Node>),
+}
+
+fn node() -> impl Strategy<Value = Node> {
+    let leaf = prop_oneof![
+        4 => (0_u8..4).prop_map(Node::Say),
+        1 => Just(Node::Draw),
+        1 => (0_u8..90).prop_map(Node::Sleep),
+        1 => (0_u8..3).prop_map(Node::Gate),
+        1 => (0_u8..3).prop_map(Node::Signal),
+    ];
+    leaf.prop_recursive(4, 24, 4, |inner| {
+        let boxed = || inner.clone().prop_map(Box::new);
+        prop_oneof![
+            3 => prop::collection::vec(inner.clone(), 1..4).prop_map(Node::Sequence),
+            2 => prop::collection::vec(inner.clone(), 1..4).prop_map(Node::All),
+            2 => (boxed(), boxed()).prop_map(|(a, b)| Node::Race(a, b)),
+            1 => (2_u8..4, boxed()).prop_map(|(times, body)| Node::Retry(times, body)),
+            1 => (0_u8..3, boxed()).prop_map(|(key, body)| Node::Held(key, body)),
+            1 => (0_u8..3, boxed(), boxed()).prop_map(|(name, new, old)| Node::Patched(name, new, old)),
+            1 => (boxed(), boxed()).prop_map(|(body, after)| Node::Cleanup(body, after)),
+        ]
+    })
+}
+
+type Walk = Pin<Box<dyn Future<Output = WorkflowResult<u64>> + Send>>;
+
+/// The workflow that every program is an input of.
+fn walk(ctx: WorkflowContext, node: Node) -> Walk {
+    Box::pin(async move {
+        match node {
+            Node::Say(word) => ctx.run(say(&word.to_string())).await.map(|word| word.len() as u64),
+            Node::Draw => {
+                let word = format!("{} {} {}", ctx.now(), ctx.uuid(), ctx.random());
+                ctx.run(say(&word)).await.map(|word| word.len() as u64)
+            }
+            Node::Sleep(seconds) => ctx.sleep(Duration::from_secs(seconds.into())).await.map(|()| 1),
+            Node::Gate(name) => ctx.gate(Gate::new(format!("gate-{name}"), "?")).await.map(|yes| yes.by.len() as u64),
+            Node::Signal(name) => ctx.signal(format!("signal-{name}")).await,
+            Node::Sequence(parts) => {
+                let mut sum = 0;
+                for part in parts {
+                    sum += walk(ctx.clone(), part).await?;
+                }
+                Ok(sum)
+            }
+            Node::All(parts) => {
+                let parts: Vec<Walk> = parts.into_iter().map(|part| walk(ctx.clone(), part)).collect();
+                ctx.all(parts).await.into_iter().sum()
+            }
+            Node::Race(first, second) => match ctx.race(walk(ctx.clone(), *first), walk(ctx.clone(), *second)).await {
+                Either::First(end) | Either::Second(end) => end,
+            },
+            Node::Retry(times, body) => {
+                let mut end = Ok(0);
+                for _ in 0..times {
+                    end = walk(ctx.clone(), (*body).clone()).await;
+                    if matches!(end, Ok(_) | Err(WorkflowError::Cancelled)) {
+                        break;
+                    }
+                }
+                end
+            }
+            Node::Held(key, body) => {
+                ctx.hold(format!("key-{key}"), "give it back", &ctx.random())?;
+                let end = walk(ctx.clone(), *body).await;
+                ctx.give_back(format!("key-{key}"));
+                end
+            }
+            Node::Patched(name, new, old) => {
+                let side = if ctx.patched(&format!("patch-{name}")) { new } else { old };
+                walk(ctx.clone(), *side).await
+            }
+            Node::Cleanup(body, after) => match walk(ctx.clone(), *body).await {
+                Err(WorkflowError::Cancelled) => {
+                    walk(ctx.clone(), *after).await?;
+                    Err(WorkflowError::Cancelled)
+                }
+                end => end,
+            },
+        }
+    })
+}
+
+fn registry() -> Registry {
+    Registry::new().workflow("walk", 1, walk).activity::<Say>(&Arc::new(()))
+}
+
+/// The program before its patches were written.
+fn unpatched(node: &Node) -> Node {
+    let inner = |node: &Node| Box::new(unpatched(node));
+    let each = |parts: &[Node]| parts.iter().map(unpatched).collect();
+    match node {
+        Node::Patched(_, _, old) => unpatched(old),
+        Node::Sequence(parts) => Node::Sequence(each(parts)),
+        Node::All(parts) => Node::All(each(parts)),
+        Node::Race(first, second) => Node::Race(inner(first), inner(second)),
+        Node::Retry(times, body) => Node::Retry(*times, inner(body)),
+        Node::Held(key, body) => Node::Held(*key, inner(body)),
+        Node::Cleanup(body, after) => Node::Cleanup(inner(body), inner(after)),
+        leaf => leaf.clone(),
+    }
+}
+
+/// What drives a run: each decision takes the next number, and the plainest when there are none left.
+struct Fate {
+    choices: std::vec::IntoIter<u16>,
+    may_cancel: bool,
+}
+
+impl Fate {
+    fn below(&mut self, bound: usize) -> usize {
+        usize::from(self.choices.next().unwrap_or(0)) % bound
+    }
+
+    /// One time in so many; never once the choices are used up.
+    fn rarely(&mut self, one_in: u16) -> bool {
+        self.choices.next().is_some_and(|choice| choice % one_in == 1)
+    }
+}
+
+/// More events than any program can need; one that makes more does not come to an end.
+const MOST_EVENTS: usize = 1_000;
+
+/// A run from its start to its end, as a worker would record it.
+struct Driven {
+    history: Vec<Record>,
+    end: WorkflowResult<Json>,
+}
+
+struct Driver<'a> {
+    registry: &'a Registry,
+    history: Vec<Record>,
+    now: Timestamp,
+    cancelled: bool,
+}
+
+impl Driver<'_> {
+    fn record(&mut self, event: Event) {
+        let seq = self.history.len() as u64 + 1;
+        self.history.push(Record { global: seq, run: RunId::from_bytes([3; 16]), seq, at: self.now, event });
+    }
+
+    fn drive(mut self, program: &Node, mut fate: Fate) -> Result<Driven, String> {
+        let (workflow, build, by) = ("walk".to_owned(), "test".to_owned(), "tester".to_owned());
+        let input = Json::of(program).unwrap();
+        self.record(Event::RunStarted { workflow, revision: 1, build, input, cluster: None, by });
+        while self.history.len() < MOST_EVENTS {
+            let step = self.replayed()?;
+            self.now = self.now.plus(Duration::from_millis(fate.below(40_000) as u64));
+            // As after a crash between an answer and what follows from it.
+            if fate.rarely(12) {
+                self.tell(&mut fate);
+                continue;
+            }
+            let asked = step.asked.is_empty();
+            step.asked.into_iter().for_each(|event| self.record(event));
+            if let Some(end) = step.ended {
+                self.record(ending(&end));
+                return Ok(Driven { history: self.history, end });
+            }
+            if asked {
+                self.answer(&step.state.open, &mut fate)?;
+            }
+        }
+        Err(format!("it does not come to an end: {:?}", self.history.last()))
+    }
+
+    fn replayed(&self) -> Result<Step, String> {
+        replay_with(self.history.clone(), self.registry, Scrutiny::Once).map_err(|mismatch| mismatch.message)
+    }
+
+    /// Something is told from outside that nobody may have asked for.
+    fn tell(&mut self, fate: &mut Fate) {
+        let (name, by) = (fate.below(3), "tester".to_owned());
+        let event = match fate.below(5) {
+            0 => Event::SignalReceived { signal: format!("signal-{name}"), payload: Json::of(&7_u64).unwrap(), by },
+            1 => approved(format!("gate-{name}")),
+            2 if fate.may_cancel && !self.cancelled => {
+                self.cancelled = true;
+                Event::CancelRequested { by, reason: None }
+            }
+            3 => Event::RunResumed { incarnation: 2, build: "test".to_owned(), host: String::new(), pid: 1, epoch: None },
+            _ => Event::NoteAdded { by, text: "a note".to_owned() },
+        };
+        self.record(event);
+    }
+
+    /// One of the open commands ends, or comes nearer to it.
+    fn answer(&mut self, open: &std::collections::BTreeMap<CommandId, OpenCommand>, fate: &mut Fate) -> Result<(), String> {
+        let number = fate.below(open.len().max(1));
+        let Some((command, open)) = open.iter().nth(number) else {
+            return Err(format!("nothing is open, and it does not end: {:?}", self.history.last()));
+        };
+        let (command, by) = (*command, "tester".to_owned());
+        let event = match open {
+            OpenCommand::Activity(activity) => self.attempt(command, activity.attempt, fate),
+            OpenCommand::Timer { due_at } => {
+                self.now = self.now.max(*due_at);
+                Event::TimerFired { command }
+            }
+            OpenCommand::Signal { signal } => {
+                Event::SignalReceived { signal: signal.clone(), payload: Json::of(&9_u64).unwrap(), by }
+            }
+            OpenCommand::Gate { gate, .. } if fate.rarely(4) => Event::GateRejected { gate: gate.clone(), by, reason: None },
+            OpenCommand::Gate { gate, .. } => approved(gate.clone()),
+        };
+        self.record(event);
+        Ok(())
+    }
+
+    fn attempt(&self, command: CommandId, attempt: u32, fate: &mut Fate) -> Event {
+        let error = || ActivityError::permanent("refused", "the world said no");
+        match fate.below(8) {
+            1 => Event::ActivityFailed { command, attempt, error: error() },
+            2 => Event::ActivityRetryScheduled { command, attempt, error: error(), due_at: self.now },
+            3 => {
+                let (output, by, reason) = (Json::of("skipped").unwrap(), "tester".to_owned(), "because".to_owned());
+                Event::StepSkipped { command, output, by, reason }
+            }
+            _ => Event::ActivityCompleted { command, attempt, output: Json::of("said").unwrap(), evidence: None },
+        }
+    }
+}
+
+fn approved(gate: String) -> Event {
+    Event::GateApproved { gate, by: "tester".to_owned(), reason: None, in_advance: false, seen: None, plan: None }
+}
+
+fn ending(end: &WorkflowResult<Json>) -> Event {
+    match end {
+        Ok(output) => Event::RunCompleted { output: output.clone() },
+        Err(WorkflowError::Cancelled) => Event::RunCancelled { error: "cancelled".to_owned() },
+        Err(error) => Event::RunFailed { error: error.to_string() },
+    }
+}
+
+fn driven(registry: &Registry, program: &Node, choices: Vec<u16>, may_cancel: bool) -> Result<Driven, TestCaseError> {
+    let begins = Timestamp::from_micros(1_800_000_000_000_000);
+    let driver = Driver { registry, history: Vec::new(), now: begins, cancelled: false };
+    driver.drive(program, Fate { choices: choices.into_iter(), may_cancel }).map_err(TestCaseError::fail)
+}
+
+/// Each beginning of a history leads to what was recorded next, and the whole to the recorded end.
+fn every_beginning_leads_on(program: &Node, choices: Vec<u16>) -> Result<(), TestCaseError> {
+    let registry = registry();
+    let Driven { history, end } = driven(&registry, program, choices, true)?;
+    for length in 1..=history.len() {
+        let (before, after) = history.split_at(length);
+        let step = replay_with(before.to_vec(), &registry, Scrutiny::Once).map_err(|m| TestCaseError::fail(m.message))?;
+        let recorded: Vec<&Event> = after.iter().map(|record| &record.event).filter(|event| event.asked().is_some()).collect();
+        let asked: Vec<&Event> = step.asked.iter().collect();
+        prop_assert!(recorded.starts_with(&asked), "after event {length}: asked {asked:?}, recorded {recorded:?}");
+        if let Some(ended) = step.ended {
+            prop_assert_eq!(asked.len(), recorded.len());
+            prop_assert_eq!(&ended, &end);
+        } else {
+            prop_assert!(length < history.len());
+        }
+    }
+    replay_with(history, &registry, Scrutiny::Twice).map_err(|m| TestCaseError::fail(m.message))?;
+    Ok(())
+}
+
+/// A history that the program recorded before it was patched replays with the patches in it.
+fn a_patch_leaves_old_histories_alone(program: &Node, choices: Vec<u16>) -> Result<(), TestCaseError> {
+    let registry = registry();
+    let Driven { mut history, end } = driven(&registry, &unpatched(program), choices, false)?;
+    if let Event::RunStarted { input, .. } = &mut history[0].event {
+        *input = Json::of(program).unwrap();
+    }
+    let step = replay_with(history, &registry, Scrutiny::Once).map_err(|m| TestCaseError::fail(m.message))?;
+    prop_assert_eq!(step.asked, Vec::<Event>::new());
+    prop_assert_eq!(step.ended, Some(end));
+    Ok(())
+}
+
+fn hold_for_random_programs(property: fn(&Node, Vec<u16>) -> Result<(), TestCaseError>) {
+    for seed in seeds(SEEDS) {
+        let config = ProptestConfig {
+            cases: CASES,
+            rng_seed: RngSeed::Fixed(seed),
+            failure_persistence: None,
+            ..ProptestConfig::default()
+        };
+        let given = (node(), prop::collection::vec(any::<u16>(), 0..120));
+        let held = TestRunner::new(config).run(&given, |(program, choices)| property(&program, choices));
+        held.unwrap_or_else(|error| panic!("WINDLASS_SEED={seed}: {error}"));
+    }
+}
+
+/// Seen to fail with draws that count from the clock, and with signals forgotten that came before they were asked for.
+#[test]
+fn every_beginning_of_a_history_leads_to_what_was_recorded_next() {
+    hold_for_random_programs(every_beginning_leads_on);
+}
+
+/// Seen to fail with `ctx.patched` always true.
+#[test]
+fn a_patch_does_not_disturb_what_was_recorded_before_it() {
+    hold_for_random_programs(a_patch_leaves_old_histories_alone);
+}

@@ -1,0 +1,125 @@
+//! The server on a socket: TLS, tokens, broken connections.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use k8s_openapi::api::core::v1::Node;
+use kube::api::{Api, ListParams};
+use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::{Client, Config, Error};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{ClientConfig, RootCertStore};
+use serde_json::json;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use windlass_sim::store::resources::{CLUSTERVERSIONS, CONFIGMAPS, NODES};
+use windlass_sim::{ClusterShape, Scenario, Server, Sim, SimClock};
+
+use crate::api::rig::{Rig, node};
+
+async fn nodes(kubeconfig: &Path, token: Option<&str>) -> Result<Api<Node>> {
+    let mut kubeconfig = Kubeconfig::read_from(kubeconfig)?;
+    if let (Some(token), Some(auth)) = (token, kubeconfig.auth_infos[0].auth_info.as_mut()) {
+        auth.token = Some(token.to_owned().into());
+    }
+    let mut config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
+    config.default_retry = false;
+    Ok(Api::all(Client::try_from(config)?))
+}
+
+/// The HTTP status of a list, 0 when no reply came.
+async fn code(nodes: &Api<Node>) -> Result<u16> {
+    match nodes.list(&ListParams::default()).await {
+        Ok(list) => {
+            ensure!(list.items.len() == 1);
+            Ok(200)
+        }
+        Err(Error::Api(status)) => Ok(status.code),
+        Err(Error::Service(_) | Error::HyperError(_)) => Ok(0),
+        Err(other) => bail!("{other}"),
+    }
+}
+
+fn fault(rig: &Rig, effect: &str) -> Result<()> {
+    rig.service.faults().clear();
+    let script = json!({ "api": [{ "on": { "verbs": ["list"] }, "when": { "times": 3 }, "effect": effect }] });
+    rig.service.faults().add(serde_json::from_value(script)?);
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_token_decides_until_the_login_ends() -> Result<()> {
+    let rig = Rig::new()?;
+    rig.store.create(&NODES, node("n"))?;
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(rig.service.clone(), dir.path(), 0).await?;
+    let ours = nodes(server.kubeconfig(), None).await?;
+    ensure!(code(&ours).await? == 200);
+    ensure!(code(&nodes(server.kubeconfig(), Some("wrong")).await?).await? == 401);
+    fault(&rig, "expired_token")?;
+    ensure!(code(&ours).await? == 401, "the login has ended");
+    std::fs::write(dir.path().join("token"), "fresh\n")?;
+    ensure!(code(&ours).await? == 401, "the old token stays dead");
+    ensure!(code(&nodes(server.kubeconfig(), Some("fresh")).await?).await? == 200, "a new login works");
+    Ok(())
+}
+
+#[tokio::test]
+async fn connections_break_without_a_reply() -> Result<()> {
+    let rig = Rig::new()?;
+    rig.store.create(&NODES, node("n"))?;
+    let dir = tempfile::tempdir()?;
+    let server = Server::start(rig.service.clone(), dir.path(), 0).await?;
+    let ours = nodes(server.kubeconfig(), None).await?;
+    ensure!(code(&ours).await? == 200);
+    for effect in ["reset_before", "reset_after", "outage"] {
+        fault(&rig, effect)?;
+        ensure!(code(&ours).await? == 0, "{effect}");
+    }
+    rig.service.faults().clear();
+    ensure!(code(&ours).await? == 200, "the next connection works");
+    drop(server);
+    ensure!(code(&ours).await? == 0, "nobody listens any more");
+    Ok(())
+}
+
+/// What the update service at this address answers to a client that trusts these authorities alone.
+async fn updates(url: &str, trusted: &str) -> Result<String> {
+    let mut roots = RootCertStore::empty();
+    for certificate in CertificateDer::pem_slice_iter(trusted.as_bytes()) {
+        roots.add(certificate?)?;
+    }
+    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()?
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    let (host, path) = url.trim_start_matches("https://").split_once('/').context("an address with a path")?;
+    let stream = TcpStream::connect(host).await?;
+    let mut stream = TlsConnector::from(Arc::new(config)).connect(ServerName::try_from("127.0.0.1")?, stream).await?;
+    let request = format!("GET /{path}?channel=stable-4.16&arch=amd64 HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes()).await?;
+    let mut reply = String::new();
+    stream.read_to_string(&mut reply).await?;
+    Ok(reply)
+}
+
+/// upstream: update-service-trust
+#[tokio::test]
+async fn an_update_service_of_the_clusters_own_is_trusted_through_its_configmaps() -> Result<()> {
+    let sim = Sim::start(ClusterShape::default(), Scenario::calm(), SimClock::new(chrono::Utc::now(), 1.0))?;
+    let dir = tempfile::tempdir()?;
+    let server = sim.serve(dir.path(), 0).await?;
+    let url = server.update_service().context("it has a host of its own")?;
+    let version = sim.store().get(&CLUSTERVERSIONS, None, "version").context("there is one")?;
+    ensure!(version["spec"]["upstream"] == url.as_str() && !url.contains(&server.address().to_string()));
+    ensure!(updates(&url, "").await.is_err(), "nobody vouches for it");
+    for map in ["default-ingress-cert", "trusted-ca-bundle"] {
+        let map = sim.store().get(&CONFIGMAPS, Some("openshift-config-managed"), map).context("it is published")?;
+        let reply = updates(&url, map["data"]["ca-bundle.crt"].as_str().unwrap_or_default()).await?;
+        ensure!(reply.starts_with("HTTP/1.1 200") && reply.contains("4.16.25"), "{reply}");
+    }
+    Ok(())
+}

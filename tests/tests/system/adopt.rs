@@ -1,0 +1,322 @@
+//! A laptop dies in the middle of an update, and another one goes on from the mirror: the real command, over HTTPS, killed with SIGKILL.
+//!
+//! `WINDLASS_SOAK` says how many times as many seeded trials are made, `WINDLASS_SEED` repeats one.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::{Output, Stdio};
+use std::time::Duration;
+
+use tokio::process::Command;
+use windlass_activities::mirror::read_cluster;
+use windlass_activities::{Cluster, Connection, Settings};
+use windlass_engine::journal::JournalReader;
+use windlass_engine::mirror::{Adoptable, adoptable, read_directory};
+use windlass_engine::{Event, Record};
+use windlass_sim::check::{Baseline, requested_targets};
+use windlass_sim::{ClusterShape, Rng, Scenario, Sim, SimClock};
+use windlass_tests::{seeds, serve, windlass};
+
+/// Simulated seconds in a second: the three hours of an update pass in some four seconds.
+const SPEED: f64 = 3_000.0;
+
+/// A worker that is not killed takes a few seconds; one that takes this long hangs.
+const LONGEST: Duration = Duration::from_secs(120);
+
+/// Where the mirror is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Mirror {
+    Share,
+    Cluster,
+}
+
+/// Two laptops, a mirror that both can see, and the cluster.
+struct Scene {
+    dir: tempfile::TempDir,
+    mirror: Mirror,
+    sim: Sim,
+    before: Baseline,
+    seed: u64,
+    _server: windlass_sim::serve::Server,
+}
+
+impl Scene {
+    async fn new(seed: u64, mirror: Mirror) -> Self {
+        Self::at_speed(seed, SPEED, mirror).await
+    }
+
+    async fn at_speed(seed: u64, times: f64, mirror: Mirror) -> Self {
+        // Building it may take minutes, more beside another build: not in the cluster's time, nor on a thread that keeps it.
+        tokio::task::spawn_blocking(windlass).await.expect("the command is built");
+        let dir = tempfile::tempdir().expect("a temporary folder");
+        let shape = ClusterShape { seed, ..ClusterShape::default() };
+        let clock = SimClock::new(chrono::Utc::now(), times);
+        let sim = Sim::start(shape, Scenario::default(), clock).expect("the shape can be built");
+        let before = Baseline::of(&sim);
+        let server = serve(&sim, &dir.path().join("sim")).await;
+        std::fs::create_dir(dir.path().join("share")).expect("a folder can be made");
+        Self { dir, mirror, sim, before, seed, _server: server }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    /// What --mirror and --from are told.
+    fn mirror(&self) -> String {
+        match self.mirror {
+            Mirror::Share => self.path("share").display().to_string(),
+            Mirror::Cluster => "cluster".to_owned(),
+        }
+    }
+
+    /// What could be adopted now.
+    async fn adoptable(&self) -> Vec<Adoptable> {
+        let copies = match self.mirror {
+            Mirror::Share => read_directory(&self.path("share")),
+            Mirror::Cluster => {
+                let connection = Connection { kubeconfig: Some(self.path("sim/kubeconfig")), context: None };
+                let cluster = Cluster::connect_with(&connection, Settings::default()).await.expect("the cluster is there");
+                read_cluster(&cluster).await
+            }
+        };
+        adoptable(&copies.expect("the mirror is readable")).expect("one history")
+    }
+
+    fn command(&self, laptop: &str, args: &[&str]) -> Command {
+        let mut command = Command::new(windlass());
+        command.arg("--journal").arg(self.path(laptop)).arg("--kubeconfig").arg(self.path("sim/kubeconfig")).args(args);
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+        command
+    }
+
+    async fn run(&self, laptop: &str, args: &[&str]) -> Output {
+        let output = tokio::time::timeout(LONGEST, self.command(laptop, args).output()).await;
+        output.unwrap_or_else(|_| panic!("seed {}: {args:?} hangs", self.seed)).expect("the command runs")
+    }
+
+    /// Lets the first laptop work and die, until the mirror has an open run that has changed the cluster.
+    async fn first_laptop(&self, flags: &[&str]) -> Adoptable {
+        let mut rng = Rng::new(self.seed);
+        let mirror = self.mirror();
+        let start = [&["start", "eus-update", "--to", "4.18", "--yes", "--mirror", &mirror], flags].concat();
+        for round in 1..40 {
+            let first = JournalReader::open(&self.path("a")).map_or(true, |journal| journal.runs().runs.is_empty());
+            // What it was told about the mirror at the start is remembered.
+            let args = if first { start.as_slice() } else { &["resume", "--yes"] };
+            let mut worker = self.command("a", args).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
+            let patience = Duration::from_millis(100 * round + rng.range(0..400));
+            if tokio::time::timeout(patience, worker.wait()).await.is_err() {
+                worker.kill().await.expect("a running child can be killed");
+            }
+            let run = self.adoptable().await.into_iter().next().filter(|_| !self.writes().is_empty());
+            // What one that is not required lacks was done all the same: hours of this cluster pass between two of its writes, and what
+            // a person would have to mend by hand then is not what is tested here.
+            let whole = |run: &Adoptable| run.required || run.records.len() == records(&self.path("a")).len();
+            if let Some(run) = run.filter(whole) {
+                return run;
+            }
+        }
+        panic!("seed {}: no run was under way when the laptop died", self.seed);
+    }
+
+    fn writes(&self) -> Vec<String> {
+        let writes = self.sim.audit().records().into_iter().filter(|write| write.code < 300);
+        // Lease and mirror are no writes to what the run is about.
+        let ours = ["/coordination.k8s.io/", "/api/v1/namespaces?", "/api/v1/namespaces/windlass/secrets"];
+        let writes = writes.filter(|write| !ours.iter().any(|ours| write.path.contains(ours)));
+        writes.map(|write| format!("{} {} {}", write.verb, write.path, write.body)).collect()
+    }
+
+    /// What must hold at the end: all is done, and no step twice.
+    fn judge(&self, mirrored: &Adoptable) {
+        let seed = self.seed;
+        let audit = self.sim.audit().records();
+        let hops = requested_targets(&audit);
+        let hops: Vec<&str> = hops.iter().map(String::as_str).collect();
+        let asked = audit.iter().filter(|r| r.code < 300 && r.body.to_string().contains("/spec/desiredUpdate\"")).count();
+        assert_eq!(asked, 2, "seed {seed}: each hop is asked for once");
+        let violations = [self.before.check_update(&self.sim, &hops), self.before.check_given_back(&self.sim)].concat();
+        assert!(violations.is_empty(), "seed {seed}: {violations:?}");
+        let ours = records(&self.path("b"));
+        let events = |records: &[Record]| -> Vec<Event> { records.iter().map(|record| record.event.clone()).collect() };
+        let (ours, known) = (events(&ours), events(&mirrored.records));
+        assert!(ours.starts_with(&known), "seed {seed}: the history goes on from what the mirror had");
+        let adoptions = ours.iter().filter(|event| matches!(event, Event::RunAdopted { .. })).count();
+        assert!(adoptions == 1 && matches!(ours[known.len()], Event::RunAdopted { .. }), "seed {seed}: {:?}", ours[known.len()]);
+    }
+}
+
+fn records(journal: &Path) -> Vec<Record> {
+    let reader = JournalReader::open(journal).expect("there is a journal");
+    reader.records().map(|record| record.expect("the journal is whole")).collect()
+}
+
+fn said(output: &Output) -> String {
+    format!("{}{}{}", output.status, String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn from_a_required_mirror_another_laptop_goes_on_at_once_and_no_step_is_done_twice() {
+    for (seed, mirror) in seeds(1).flat_map(|seed| [(seed, Mirror::Share), (seed, Mirror::Cluster)]) {
+        let scene = Scene::new(seed, mirror).await;
+        let run = scene.first_laptop(&["--mirror-required"]).await;
+        assert!(run.required, "seed {seed}");
+        let status = scene.run("a", &["status", &run.run.to_string()]).await;
+        assert!(said(&status).contains(&format!("{}, required: ", scene.mirror())), "seed {seed}: {}", said(&status));
+        let adopted = scene.run("b", &["adopt", "--from", &scene.mirror(), "--reason", "laptop a is lost"]).await;
+        assert!(adopted.status.success(), "seed {seed}: {}", said(&adopted));
+        assert!(said(&adopted).contains("the mirror was required: it has every change"), "seed {seed}: {}", said(&adopted));
+        scene.judge(&run);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn from_any_other_mirror_a_person_looks_first() {
+    for (seed, mirror) in seeds(1).flat_map(|seed| [(seed, Mirror::Share), (seed, Mirror::Cluster)]) {
+        let scene = Scene::new(seed, mirror).await;
+        let run = scene.first_laptop(&[]).await;
+        assert!(!run.required, "seed {seed}");
+        let before = scene.writes();
+        let id = run.run.to_string();
+        for _ in 0..2 {
+            let adopted = scene.run("b", &["adopt", "--from", &scene.mirror(), &id]).await;
+            assert_eq!(adopted.status.code(), Some(3), "seed {seed}: {}", said(&adopted));
+            assert!(said(&adopted).contains("windlass unpause"), "seed {seed}: {}", said(&adopted));
+        }
+        assert_eq!(scene.writes(), before, "seed {seed}: nothing is changed before a person has looked");
+        let unpaused = scene.run("b", &["unpause", &id, "--reason", "looked"]).await;
+        assert!(unpaused.status.success(), "seed {seed}: {}", said(&unpaused));
+        let resumed = scene.run("b", &["resume", &id, "--yes"]).await;
+        assert!(resumed.status.success(), "seed {seed}: {}", said(&resumed));
+        scene.judge(&run);
+    }
+}
+
+/// A third laptop finds the first one's mirror, which vouches, but not for what the second one did without a mirror. Seen to fail with
+/// the mark of the adoption before not looked at.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_mirror_vouches_for_nothing_that_another_laptop_did_since() {
+    let scene = Scene::new(1, Mirror::Cluster).await;
+    let run = scene.first_laptop(&["--mirror-required"]).await;
+    let adopted = scene.run("b", &["adopt", "--from", "cluster", "--no-drive"]).await;
+    assert!(adopted.status.success(), "{}", said(&adopted));
+    let before = scene.writes();
+    let mark = format!("has since been adopted into journal {}", journal(&scene.path("b")));
+    for _ in 0..2 {
+        let adopted = scene.run("c", &["adopt", "--from", "cluster"]).await;
+        assert_eq!(adopted.status.code(), Some(3), "{}", said(&adopted));
+        assert!(said(&adopted).contains(&mark) && said(&adopted).contains("windlass unpause"), "{}", said(&adopted));
+    }
+    // From here on its own mirror says what it did.
+    let again = scene.run("c", &["adopt", "--from", "cluster", "--mirror", "cluster", "--mirror-required"]).await;
+    assert!(said(&again).contains("was already adopted into this journal"), "{}", said(&again));
+    let adopted = scene.run("d", &["adopt", "--from", "cluster"]).await;
+    assert_eq!(adopted.status.code(), Some(3), "it is still paused: {}", said(&adopted));
+    assert!(!said(&adopted).contains("has since been adopted"), "{}", said(&adopted));
+    assert_eq!(scene.writes(), before);
+    let events: Vec<Event> = records(&scene.path("d")).into_iter().skip(run.records.len()).map(|record| record.event).collect();
+    let [Event::RunAdopted { .. }, Event::RunPaused { .. }, Event::RunAdopted { from, .. }] = events.as_slice() else {
+        panic!("{events:?}")
+    };
+    assert!(from.ends_with(&journal(&scene.path("c"))), "{from}");
+}
+
+fn journal(dir: &Path) -> String {
+    std::fs::read_to_string(dir.join("journal.id")).expect("it has a name").trim().to_owned()
+}
+
+/// Flips a byte in the record in the middle of a log.
+fn damage(journal: &Path) {
+    let file = journal.join("log/00000001.seg");
+    let mut bytes = std::fs::read(&file).expect("there is a log");
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 4;
+    std::fs::write(&file, bytes).expect("it can be written");
+}
+
+/// A repair loses events that the mirror has. The repaired journal neither overwrites the mirror nor drives anything beside it: both
+/// ways to go on name the command that takes the run from the mirror, and that, in another journal, brings it to its end.
+/// Seen to fail with a mirror that is ahead taken for one that lacks nothing: the run went on beside it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_repaired_journal_is_behind_its_mirror_and_is_told_to_adopt() {
+    for mirror in [Mirror::Share, Mirror::Cluster] {
+        let scene = Scene::new(1, mirror).await;
+        let run = scene.first_laptop(&["--mirror-required"]).await;
+        let (id, done) = (run.run.to_string(), scene.writes());
+        damage(&scene.path("a"));
+        let repaired = scene.run("a", &["repair", "--yes"]).await;
+        assert!(repaired.status.success(), "{}", said(&repaired));
+        let unpaused = scene.run("a", &["unpause", &id, "--reason", "looked"]).await;
+        assert!(unpaused.status.success(), "{}", said(&unpaused));
+        let told_to_adopt = |refused: &Output| {
+            assert_eq!(refused.status.code(), Some(1), "{}", said(refused));
+            let next = format!("take over its runs with `windlass adopt --from {}`", scene.mirror());
+            assert!(said(refused).contains(&next), "{}", said(refused));
+        };
+        for args in [&["resume", &id, "--yes"][..], &["resume", "--yes"]] {
+            told_to_adopt(&scene.run("a", args).await);
+        }
+        if mirror == Mirror::Share {
+            // A cluster in the middle of an update refuses a second one by itself, so here another one begins.
+            let other = Scene::new(2, mirror).await;
+            let a = scene.path("a").display().to_string();
+            told_to_adopt(&other.run(&a, &["start", "eus-update", "--to", "4.18", "--yes"]).await);
+            assert!(other.writes().is_empty(), "{:?}", other.writes());
+        }
+        assert_eq!(scene.writes(), done, "nothing is changed beside the mirror");
+        let runs: BTreeSet<_> = records(&scene.path("a")).iter().map(|record| record.run).collect();
+        assert_eq!(runs, BTreeSet::from([run.run]), "a start that is refused leaves no run behind");
+        assert_eq!(scene.adoptable().await, std::slice::from_ref(&run), "the mirror is as it was");
+        // What the repair recorded stands where the mirror has something else.
+        let again = scene.run("a", &["adopt", "--from", &scene.mirror()]).await;
+        assert_eq!(again.status.code(), Some(1), "{}", said(&again));
+        assert!(said(&again).contains("to adopt into an empty one, use --journal DIR"), "{}", said(&again));
+        let adopted = scene.run("b", &["adopt", "--from", &scene.mirror(), "--reason", "laptop a was repaired"]).await;
+        assert!(adopted.status.success(), "{}", said(&adopted));
+        scene.judge(&run);
+    }
+}
+
+/// The first laptop is alive and well connected. The other one is refused while it renews its lease; by force it takes the cluster, and
+/// the first one sends nothing more, stops with code 5, and leaves the run alone from then on.
+/// Seen to fail with a fence that always lets: the first laptop drove the run to its end beside the other.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_laptops_that_live_never_drive_one_run() {
+    // Slow enough that the first laptop is not done before it is ousted.
+    let scene = Scene::at_speed(1, 600.0, Mirror::Share).await;
+    let share = scene.mirror();
+    let start = ["start", "eus-update", "--to", "4.18", "--yes", "--mirror", &share, "--mirror-required"];
+    let mut first = scene.command("a", &start).spawn().expect("it starts");
+    let begun = async {
+        while scene.writes().is_empty() {
+            let ended = first.try_wait().expect("a child can be asked");
+            assert!(ended.is_none(), "the first laptop ended before it changed anything: {ended:?}");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(LONGEST, begun).await.expect("the first laptop begins");
+    let refused = scene.run("b", &["adopt", "--from", &share]).await;
+    assert_eq!(refused.status.code(), Some(5), "{}", said(&refused));
+    assert!(said(&refused).contains("is driven by"), "{}", said(&refused));
+    let by_force = ["adopt", "--from", &share, "--force", "--reason", "laptop a must not go on"];
+    let ends = tokio::time::timeout(LONGEST, first.wait_with_output());
+    let (ousted, adopted) = tokio::join!(ends, scene.run("b", &by_force));
+    let ousted = ousted.expect("it stops by itself").expect("it ends");
+    assert_eq!(ousted.status.code(), Some(5), "{}", said(&ousted));
+    assert!(said(&ousted).contains("this worker has stopped"), "{}", said(&ousted));
+    assert!(adopted.status.success(), "{}", said(&adopted));
+    let done = scene.writes();
+    for (args, code) in [(&["resume", "latest", "--yes"][..], 5), (&["resume", "--yes"], 0)] {
+        let back = scene.run("a", args).await;
+        assert_eq!(back.status.code(), Some(code), "{}", said(&back));
+        assert!(said(&back).contains("was adopted by"), "{}", said(&back));
+    }
+    assert_eq!(scene.writes(), done, "the first laptop came back and changed nothing");
+    let asked = scene.sim.audit().records();
+    assert_eq!(requested_targets(&asked).len(), 2, "each hop is asked for once");
+    let hops = requested_targets(&asked);
+    let hops: Vec<&str> = hops.iter().map(String::as_str).collect();
+    let violations = [scene.before.check_update(&scene.sim, &hops), scene.before.check_given_back(&scene.sim)].concat();
+    assert!(violations.is_empty(), "{violations:?}");
+}

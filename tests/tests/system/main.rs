@@ -1,0 +1,58 @@
+//! Tests that span several crates.
+//!
+//! Two binaries stay apart: `bytes` replaces the allocator, and `real_raft` mostly waits, so it runs alongside.
+#![cfg(test)]
+#![expect(clippy::wildcard_enum_match_arm, reason = "a test matches only the cases that it is about")]
+
+mod adopt;
+mod adopted_migration;
+mod canary;
+mod cluster_mirror;
+mod clusters;
+mod connect;
+mod continued;
+mod damage;
+mod egress;
+mod eus_update;
+mod exec;
+mod explained;
+mod first_window;
+mod hazards;
+mod histories;
+mod host_policies;
+mod kill;
+mod kubectl;
+mod kuryr;
+mod leases;
+mod mirrors;
+mod network_away;
+mod network_cancel;
+mod network_command;
+mod network_hazards;
+mod network_live;
+mod network_migration;
+mod network_rollback;
+mod oldest;
+mod ovn_bad_input;
+mod ovn_central;
+mod ovn_copies;
+mod ovn_directory;
+mod ovn_endings;
+mod ovn_hazards;
+mod ovn_objects;
+mod plans;
+mod probes;
+mod raft_backend;
+mod raft_model;
+mod rbac;
+mod reboot_openstack;
+mod reboot_ssh;
+mod shim;
+mod single_node;
+mod snapshot;
+mod target;
+mod texts;
+mod update_service;
+mod upstream;
+mod vendor_text;
+mod weekends;

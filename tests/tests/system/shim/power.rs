@@ -1,0 +1,148 @@
+//! Cut off from power: what was synced is there, and anything may have become of the rest.
+
+use std::fs;
+use std::path::Path;
+
+use windlass_engine::journal::verify;
+use windlass_engine::{Event, Record};
+use windlass_sim::Rng;
+use windlass_tests::seeds;
+use windlass_tests::shim::{Call, Change, Disk, Fault, Unsynced, What};
+
+use crate::shim::{Storm, assert_nothing_lost, records, text};
+
+/// Crashes in one case at the most.
+const MOST_CRASHES: u64 = 5;
+
+/// The calls that a worker makes are about so many, those of its store included.
+const CALLS: u64 = 60;
+
+/// After every call in turn, with everything lost that was not synced, and with seeded parts of it kept.
+///
+/// Seen to fail without the sync of a commit or that of the log's directory, and with an acknowledgement or an effect before the commit.
+#[test]
+fn a_power_cut_after_any_call_loses_nothing_acknowledged() {
+    for seed in seeds(2) {
+        let storm = Storm::new(3, 4);
+        let mut disk = Disk::load(&storm.disk());
+        let (status, calls) = storm.watch(None);
+        assert!(status.success());
+        let mut world = World::default();
+        let mut rng = Rng::new(seed);
+        for (at, call) in calls.iter().enumerate() {
+            disk.apply(std::slice::from_ref(call));
+            world.apply(call);
+            let what = format!("WINDLASS_SEED={seed}, the power is cut after call {at} of {}", calls.len());
+            check(&disk.cut(Unsynced::Lost), &world, &format!("{what}, nothing unsynced is kept"));
+            let cut = disk.cut(Unsynced::Some(rng.fork(&at.to_string())));
+            check(&cut, &world, &format!("{what}, some unsynced is kept"));
+            // A process for each of them would take too long; any of them will do.
+            if rng.chance(0.1) {
+                go_on(&cut, &world, &what);
+            }
+        }
+    }
+}
+
+/// What had happened outside of the disk.
+#[derive(Clone, Default)]
+struct World {
+    effects: String,
+    acknowledged: String,
+}
+
+impl World {
+    fn apply(&mut self, call: &Call) {
+        let Change::Write { bytes, .. } = &call.change else { return };
+        let line = String::from_utf8_lossy(bytes);
+        match call.path.file_name().and_then(|name| name.to_str()) {
+            Some("effects") => self.effects.push_str(&line),
+            Some("acknowledged") => self.acknowledged.push_str(&line),
+            _ => {}
+        }
+    }
+}
+
+fn check(disk: &Disk, world: &World, what: &str) {
+    let scratch = tempfile::tempdir().unwrap();
+    let journal = scratch.path().join("disk/journal");
+    fs::create_dir(scratch.path().join("disk")).unwrap();
+    disk.store(&scratch.path().join("disk"));
+    let found = sound_records(&journal, what);
+    assert_nothing_lost(what, &found, &world.acknowledged);
+    for effect in world.effects.lines() {
+        let line = format!("\"{effect}\"");
+        let intended =
+            |r: &Record| matches!(&r.event, Event::ActivityScheduled { input, .. } if input.to_string().contains(&line));
+        assert!(found.iter().any(intended), "{what}: the intent of {effect:?} is lost, and its effect is there");
+    }
+}
+
+/// All records; at the most the end of the log is torn.
+fn sound_records(journal: &Path, what: &str) -> Vec<Record> {
+    if let Ok(report) = verify(journal)
+        && let Some(damage) = report.damage
+    {
+        assert!(damage.at_tail, "{what}: {damage:?}");
+    }
+    records(journal)
+}
+
+fn go_on(disk: &Disk, world: &World, what: &str) {
+    let storm = Storm::new(3, 4);
+    disk.store(&storm.disk());
+    fs::write(storm.world("effects"), &world.effects).unwrap();
+    fs::write(storm.world("acknowledged"), &world.acknowledged).unwrap();
+    storm.finish(what);
+    assert_eq!(text(&storm.world("effects")).lines().count(), 12, "{what}");
+}
+
+/// Killed at any call, and again, with a power cut at some of the crashes; what was not synced in one life stays so in the next.
+///
+/// Seen to fail, with seed 8, when a log that was there was opened without a sync of its directory.
+#[test]
+fn crashes_in_a_row_lose_nothing_acknowledged() {
+    for seed in seeds(12) {
+        let mut rng = Rng::new(seed);
+        let storm = Storm::new(rng.range(1..6), rng.range(2..8));
+        let mut disk = Disk::load(&storm.disk());
+        let mut what = format!("WINDLASS_SEED={seed}");
+        for crash in 0..=rng.range(0..MOST_CRASHES) {
+            let kill = if rng.chance(0.5) { What::KillBefore } else { What::KillAfter };
+            let fault = Fault { on: "", files: "/disk/", nth: 1 + rng.range(0..CALLS), what: kill };
+            let (_, calls) = storm.watch(Some(&fault));
+            disk.apply(&calls);
+            what = format!("{what}, {kill:?} at call {}", fault.nth);
+            if rng.chance(0.5) {
+                disk = disk.cut(Unsynced::Some(rng.fork(&crash.to_string())));
+                disk.store(&storm.disk());
+                what = format!("{what} with the power");
+            }
+            assert_nothing_lost(&what, &records(&storm.journal()), &text(&storm.world("acknowledged")));
+        }
+        storm.finish(&what);
+    }
+}
+
+/// Killed at each call of a first start; the second may rest only on what it has synced itself.
+///
+/// Seen to fail when a log that was there was opened without a sync of its directory.
+#[test]
+fn what_a_killed_start_left_is_made_durable_by_the_next() {
+    for nth in 1.. {
+        let storm = Storm::new(1, 1);
+        let mut disk = Disk::load(&storm.disk());
+        let (killed, first) = storm.watch(Some(&Fault { on: "", files: "/disk/", nth, what: What::KillAfter }));
+        let (status, second) = storm.watch(None);
+        assert!(status.success());
+        let mut world = World::default();
+        for call in first.iter().chain(&second) {
+            disk.apply(std::slice::from_ref(call));
+            world.apply(call);
+        }
+        check(&disk.cut(Unsynced::Lost), &world, &format!("killed after call {nth}, then the power is cut"));
+        if killed.success() {
+            break;
+        }
+    }
+}

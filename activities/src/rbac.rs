@@ -5,11 +5,10 @@ mod roles;
 
 use std::fmt;
 
-use windlass_engine::{Activity, ActivityName};
-
-use crate::lease;
 pub use review::lacking;
 pub use roles::{Grantee, bindings, roles_granting};
+use windlass_cluster::lease;
+use windlass_engine::{Activity, ActivityName};
 
 /// One permission.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -165,80 +164,83 @@ pub const MIRROR: [Permission; 4] = [
 /// The activities of an update, for a preflight that is not told which.
 pub(crate) const UPDATE_ACTIVITIES: [ActivityName; 21] = [
     crate::preflight::Preflight::NAME,
-    crate::release::ResolvePath::NAME,
-    crate::release::ResolveHop::NAME,
-    crate::channel::SetChannel::NAME,
-    crate::channel::AwaitUpdatesRetrieved::NAME,
-    crate::machine_health::ListHealthChecks::NAME,
-    crate::machine_health::PauseHealthCheck::NAME,
-    crate::machine_health::ResumeHealthCheck::NAME,
-    crate::pool::ListPools::NAME,
-    crate::pool::PausePool::NAME,
-    crate::pool::ReleasePool::NAME,
-    crate::pool::ReturnPool::NAME,
-    crate::pool::AwaitPool::NAME,
+    crate::update::release::ResolvePath::NAME,
+    crate::update::release::ResolveHop::NAME,
+    crate::update::channel::SetChannel::NAME,
+    crate::update::channel::AwaitUpdatesRetrieved::NAME,
+    crate::update::machine_health::ListHealthChecks::NAME,
+    crate::update::machine_health::PauseHealthCheck::NAME,
+    crate::update::machine_health::ResumeHealthCheck::NAME,
+    crate::update::pool::ListPools::NAME,
+    crate::update::pool::PausePool::NAME,
+    crate::update::pool::ReleasePool::NAME,
+    crate::update::pool::ReturnPool::NAME,
+    crate::update::pool::AwaitPool::NAME,
     crate::drain::CheckDrains::NAME,
-    crate::update::ReadUpdateState::NAME,
-    crate::update::RequestUpdate::NAME,
-    crate::update::AwaitControlPlane::NAME,
-    crate::admin_ack::ReadGates::NAME,
-    crate::admin_ack::AcknowledgeGate::NAME,
-    crate::verify::CheckHealth::NAME,
-    crate::verify::FinalVerification::NAME,
+    crate::update::control_plane::ReadUpdateState::NAME,
+    crate::update::control_plane::RequestUpdate::NAME,
+    crate::update::control_plane::AwaitControlPlane::NAME,
+    crate::update::admin_ack::ReadGates::NAME,
+    crate::update::admin_ack::AcknowledgeGate::NAME,
+    crate::update::verify::CheckHealth::NAME,
+    crate::update::verify::FinalVerification::NAME,
 ];
 
 /// The permissions that an activity needs; none is known for names that are not activities on clusters.
 pub fn needed_by(activity: &str) -> Option<Vec<Permission>> {
     let secret = |namespace, name| within(namespace, "get", "", "secrets").named(name);
-    let signers = crate::deadline::SIGNERS.map(|(namespace, name, _)| secret(namespace, name));
-    let roots = crate::credentials::ROOT.map(|(_, name)| secret("kube-system", name));
+    let signers = crate::update::deadline::SIGNERS.map(|(namespace, name, _)| secret(namespace, name));
+    let roots = crate::update::credentials::ROOT.map(|(_, name)| secret("kube-system", name));
     let table: &[(ActivityName, &[&[Permission]])] = &[
         (crate::preflight::Preflight::NAME, &[&PREFLIGHT, &PREFLIGHT_OPTIONAL, &READ_GATES, &signers]),
-        (crate::release::ResolvePath::NAME, &[&READ_GRAPH]),
-        (crate::release::ResolveHop::NAME, &[&[READ_VERSION]]),
-        (crate::channel::SetChannel::NAME, &[&[READ_VERSION, PATCH_VERSION]]),
-        (crate::channel::AwaitUpdatesRetrieved::NAME, &[&WAIT]),
-        (crate::machine_health::ListHealthChecks::NAME, &[&[LIST_HEALTH_CHECKS]]),
-        (crate::machine_health::PauseHealthCheck::NAME, &[&HOLD_HEALTH_CHECK]),
-        (crate::machine_health::ResumeHealthCheck::NAME, &[&HOLD_HEALTH_CHECK]),
-        (crate::pool::ListPools::NAME, &[&[LIST_POOLS]]),
-        (crate::pool::PausePool::NAME, &[&[READ_POOL, PATCH_POOL]]),
-        (crate::pool::ReleasePool::NAME, &[&[READ_POOL, PATCH_POOL]]),
-        (crate::pool::ReturnPool::NAME, &[&[READ_POOL, LIST_POOLS, PATCH_POOL, LIST_OS_CONFIGS, on("list", "", "nodes")]]),
-        (crate::pool::AwaitPool::NAME, &[&WAIT]),
+        (crate::update::release::ResolvePath::NAME, &[&READ_GRAPH]),
+        (crate::update::release::ResolveHop::NAME, &[&[READ_VERSION]]),
+        (crate::update::channel::SetChannel::NAME, &[&[READ_VERSION, PATCH_VERSION]]),
+        (crate::update::channel::AwaitUpdatesRetrieved::NAME, &[&WAIT]),
+        (crate::update::machine_health::ListHealthChecks::NAME, &[&[LIST_HEALTH_CHECKS]]),
+        (crate::update::machine_health::PauseHealthCheck::NAME, &[&HOLD_HEALTH_CHECK]),
+        (crate::update::machine_health::ResumeHealthCheck::NAME, &[&HOLD_HEALTH_CHECK]),
+        (crate::update::pool::ListPools::NAME, &[&[LIST_POOLS]]),
+        (crate::update::pool::PausePool::NAME, &[&[READ_POOL, PATCH_POOL]]),
+        (crate::update::pool::ReleasePool::NAME, &[&[READ_POOL, PATCH_POOL]]),
+        (
+            crate::update::pool::ReturnPool::NAME,
+            &[&[READ_POOL, LIST_POOLS, PATCH_POOL, LIST_OS_CONFIGS, on("list", "", "nodes")]],
+        ),
+        (crate::update::pool::AwaitPool::NAME, &[&WAIT]),
         (crate::drain::CheckDrains::NAME, &[&CHECK_DRAINS]),
-        (crate::update::ReadUpdateState::NAME, &[&[READ_VERSION]]),
-        (crate::update::RequestUpdate::NAME, &[&[READ_VERSION, PATCH_VERSION]]),
-        (crate::update::AwaitControlPlane::NAME, &[&WAIT]),
-        (crate::admin_ack::ReadGates::NAME, &[&[READ_VERSION], &READ_GATES]),
-        (crate::admin_ack::AcknowledgeGate::NAME, &[&READ_GATES, &ANSWER_GATES]),
-        (crate::target::ResolveTarget::NAME, &[&READ_GRAPH, &[LIST_POOLS]]),
-        (crate::target::SetUpstream::NAME, &[&[READ_VERSION, PATCH_VERSION]]),
-        (crate::target::CheckRisks::NAME, &[&[READ_VERSION]]),
-        (crate::target::CheckDisconnected::NAME, &[&READ_MIRRORS]),
-        (crate::credentials::ReadCredentials::NAME, &[&READ_CREDENTIALS, &roots]),
-        (crate::credentials::CheckCredentialFiles::NAME, &[&[LIST_CREDENTIALS_REQUESTS]]),
-        (crate::credentials::ExtractRequests::NAME, &[]),
-        (crate::credentials::RunCcoctl::NAME, &[]),
-        (crate::credentials::SetUpgradeableTo::NAME, &[&[READ_VERSION], &HOLD_CREDENTIALS]),
-        (crate::credentials::AwaitCredentialsUpgradeable::NAME, &[&WAIT]),
+        (crate::update::control_plane::ReadUpdateState::NAME, &[&[READ_VERSION]]),
+        (crate::update::control_plane::RequestUpdate::NAME, &[&[READ_VERSION, PATCH_VERSION]]),
+        (crate::update::control_plane::AwaitControlPlane::NAME, &[&WAIT]),
+        (crate::update::admin_ack::ReadGates::NAME, &[&[READ_VERSION], &READ_GATES]),
+        (crate::update::admin_ack::AcknowledgeGate::NAME, &[&READ_GATES, &ANSWER_GATES]),
+        (crate::update::target::ResolveTarget::NAME, &[&READ_GRAPH, &[LIST_POOLS]]),
+        (crate::update::target::SetUpstream::NAME, &[&[READ_VERSION, PATCH_VERSION]]),
+        (crate::update::target::CheckRisks::NAME, &[&[READ_VERSION]]),
+        (crate::update::target::CheckDisconnected::NAME, &[&READ_MIRRORS]),
+        (crate::update::credentials::ReadCredentials::NAME, &[&READ_CREDENTIALS, &roots]),
+        (crate::update::credentials::CheckCredentialFiles::NAME, &[&[LIST_CREDENTIALS_REQUESTS]]),
+        (crate::update::credentials::ExtractRequests::NAME, &[]),
+        (crate::update::credentials::RunCcoctl::NAME, &[]),
+        (crate::update::credentials::SetUpgradeableTo::NAME, &[&[READ_VERSION], &HOLD_CREDENTIALS]),
+        (crate::update::credentials::AwaitCredentialsUpgradeable::NAME, &[&WAIT]),
         (crate::windows::FindWindow::NAME, &[]),
         // Asks Prometheus, addresses and commands of the user, with their own logins.
-        (crate::health::ProbeHealth::NAME, &[]),
-        (crate::inventory::ReadInventory::NAME, &[&READ_INVENTORY]),
-        (crate::estimate::ReadEstimates::NAME, &[&[READ_VERSION, on("get", CONFIG, "infrastructures").named("cluster")]]),
-        (crate::deadline::ReadDeadlines::NAME, &[&[READ_VERSION, LIST_POOLS], &signers]),
-        (crate::verify::CheckHealth::NAME, &[&WAIT]),
-        (crate::verify::FinalVerification::NAME, &[&WAIT, &[LIST_HEALTH_CHECKS]]),
+        (crate::update::health::ProbeHealth::NAME, &[]),
+        (crate::update::inventory::ReadInventory::NAME, &[&READ_INVENTORY]),
+        (crate::update::estimate::ReadEstimates::NAME, &[&[READ_VERSION, on("get", CONFIG, "infrastructures").named("cluster")]]),
+        (crate::update::deadline::ReadDeadlines::NAME, &[&[READ_VERSION, LIST_POOLS], &signers]),
+        (crate::update::verify::CheckHealth::NAME, &[&WAIT]),
+        (crate::update::verify::FinalVerification::NAME, &[&WAIT, &[LIST_HEALTH_CHECKS]]),
         (crate::ovn::check::CheckCentral::NAME, &[&LOOK_AT_CENTRAL]),
         (crate::ovn::kick::KickServer::NAME, &[&LOOK_AT_CENTRAL]),
         (crate::ovn::members::AwaitMembers::NAME, &[&LOOK_AT_CENTRAL]),
     ];
     let own = table.iter().find(|(name, _)| name.as_str() == activity).map(|(_, permissions)| permissions.concat());
-    own.or_else(|| crate::canary::needed_by(activity))
+    own.or_else(|| crate::update::canary::needed_by(activity))
         .or_else(|| crate::kuryr::needed_by(activity))
         .or_else(|| crate::network::needed_by(activity))
-        .or_else(|| crate::node_health::needed_by(activity))
+        .or_else(|| crate::update::node_health::needed_by(activity))
         .or_else(|| crate::ovn::needed_by(activity))
 }
 
@@ -259,7 +261,7 @@ const READ_CREDENTIALS: [Permission; 6] = [
     READ_VERSION,
     on("get", CONFIG, "infrastructures").named("cluster"),
     on("get", CONFIG, "authentications").named("cluster"),
-    on("get", CONFIG, "clusteroperators").named(crate::credentials::OPERATOR),
+    on("get", CONFIG, "clusteroperators").named(crate::update::credentials::OPERATOR),
     on("get", OPERATOR, "cloudcredentials").named("cluster"),
     LIST_CREDENTIALS_REQUESTS,
 ];

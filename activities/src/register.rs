@@ -2,32 +2,32 @@
 
 use std::sync::Arc;
 
+use windlass_cluster::Cluster;
 use windlass_engine::Registry;
 
-use crate::admin_ack::{AcknowledgeGate, ReadGates};
-use crate::channel::{AwaitUpdatesRetrieved, SetChannel};
-use crate::cluster::Cluster;
 use crate::drain::CheckDrains;
-use crate::machine_health::{ListHealthChecks, PauseHealthCheck, ResumeHealthCheck};
-use crate::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck};
-use crate::pool::{AwaitPool, ListPools, PausePool, ReleasePool, ReturnPool};
 use crate::preflight::Preflight;
-use crate::release::{ResolveHop, ResolvePath};
-use crate::update::{AwaitControlPlane, ReadUpdateState, RequestUpdate};
-use crate::verify::{CheckHealth, FinalVerification};
+use crate::update::admin_ack::{AcknowledgeGate, ReadGates};
+use crate::update::channel::{AwaitUpdatesRetrieved, SetChannel};
+use crate::update::control_plane::{AwaitControlPlane, ReadUpdateState, RequestUpdate};
+use crate::update::machine_health::{ListHealthChecks, PauseHealthCheck, ResumeHealthCheck};
+use crate::update::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck};
+use crate::update::pool::{AwaitPool, ListPools, PausePool, ReleasePool, ReturnPool};
+use crate::update::release::{ResolveHop, ResolvePath};
+use crate::update::verify::{CheckHealth, FinalVerification};
 
 /// Registers every activity, to work on `cluster`.
 pub fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
     let families = [
-        crate::canary::register,
-        crate::credentials::register,
-        crate::deadline::register,
-        crate::estimate::register,
-        crate::health::register,
+        crate::update::canary::register,
+        crate::update::credentials::register,
+        crate::update::deadline::register,
+        crate::update::estimate::register,
+        crate::update::health::register,
         crate::kuryr::register,
         crate::network::register,
         crate::ovn::register,
-        crate::target::register,
+        crate::update::target::register,
         crate::windows::register,
     ];
     let registry = families.iter().fold(registry, |registry, family| family(registry, cluster));

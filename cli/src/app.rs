@@ -8,7 +8,7 @@ use std::sync::Once;
 
 use clap::error::ErrorKind;
 use clap::{Args, FromArgMatches as _, Parser};
-use windlass_activities::shell::quote;
+use windlass_cluster::shell::quote;
 use windlass_engine::journal::{JournalError, private};
 
 use crate::books::worker_of;

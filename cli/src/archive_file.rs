@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::Path;
 
-use windlass_activities::shell::quote;
+use windlass_cluster::shell::quote;
 use windlass_engine::Record;
 use windlass_engine::archive::{self, Archive, ReadError};
 

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use serde::Deserialize;
-use windlass_activities::{Connection, Settings};
+use windlass_cluster::{Connection, Settings};
 use windlass_engine::{Clock, SystemClock, Timestamp};
 
 use crate::app::App;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::{Arg, Command};
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
 use clap_complete::env::{CompleteEnv, Shells};
-use windlass_activities::Connection;
+use windlass_cluster::Connection;
 use windlass_engine::OpenRun;
 
 use crate::app::journal_dir;

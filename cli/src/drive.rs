@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use windlass_activities::shell::quote;
+use windlass_cluster::shell::quote;
 use windlass_engine::control::{Request, What, text_digest};
 use windlass_engine::journal::{DiskJournal, Journal, RecoveryNote};
 use windlass_engine::remote::Listener;
@@ -23,9 +23,8 @@ use crate::notify::Notifier;
 use crate::ownership::{self, Ownership};
 use crate::render::result::{follow_up, result, way_on};
 use crate::render::{change, logbook};
-use crate::tell;
 use crate::ui::Ui;
-use crate::words;
+use crate::{tell, words};
 
 /// What is driven, and with what.
 pub(crate) struct Drive<'a> {

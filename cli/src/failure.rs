@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use windlass_activities::shell::quote;
+use windlass_cluster::shell::quote;
 use windlass_engine::control::Refusal;
 use windlass_engine::journal::{JournalError, private};
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use windlass_activities::{ClusterId, PoolName};
+use windlass_cluster::{ClusterId, PoolName};
 use windlass_workflows::paused_pool;
 
 use crate::books::Books;

@@ -1,6 +1,6 @@
 //! Trusting a plan for the cluster is not letting its author run programs here: that is asked for separately, before anything is used.
 
-use windlass_activities::Cluster;
+use windlass_cluster::Cluster;
 use windlass_engine::OpenRun;
 use windlass_workflows::local::LocalUse;
 

@@ -15,7 +15,7 @@ use serde::Serialize;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
-use windlass_activities::shell::quote;
+use windlass_cluster::shell::quote;
 use windlass_engine::journal::private;
 use windlass_engine::secrets::scrub;
 use windlass_engine::view::RunStatus;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use windlass_activities::preflight::{Check, CheckVerdict, PreflightReport};
-use windlass_activities::{Cluster, Settings, lease};
+use windlass_cluster::{Cluster, Settings, lease};
 use windlass_engine::journal::LockOwner;
 use windlass_engine::{OpenRun, RunId};
 

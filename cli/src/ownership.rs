@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use windlass_activities::Cluster;
-use windlass_activities::lease::{self, Claim, Held, Holder, LeaseError, Lost, Release, Taking};
+use windlass_cluster::Cluster;
+use windlass_cluster::lease::{self, Claim, Held, Holder, LeaseError, Lost, Release, Taking};
 use windlass_engine::journal::{DiskJournal, JournalId};
 use windlass_engine::{Clock as _, RunId, SystemClock, WorkerHandle};
 

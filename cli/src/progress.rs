@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use console::{Term, truncate_str};
-use windlass_activities::Cluster;
+use windlass_cluster::Cluster;
 
 use crate::ui::Ui;
 

@@ -2,17 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use windlass_activities::admin_ack::{AcknowledgeGate, ReadGates};
-use windlass_activities::canary::{
-    AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered, ChooseWaves, CordonNode, CreateWavePool,
-    DeleteWavePool, DrainNode, FindLeftWaves, LabelWave, ReadWave, UncordonNode, UnlabelWave,
-};
-use windlass_activities::channel::{AwaitUpdatesRetrieved, SetChannel};
-use windlass_activities::credentials::{AwaitCredentialsUpgradeable, CheckCredentialFiles, ReadCredentials, SetUpgradeableTo};
-use windlass_activities::deadline::ReadDeadlines;
 use windlass_activities::drain::CheckDrains;
-use windlass_activities::estimate::ReadEstimates;
-use windlass_activities::inventory::ReadInventory;
 use windlass_activities::kuryr::capture::CaptureKuryr;
 use windlass_activities::kuryr::delete::DeleteCloudObject;
 use windlass_activities::kuryr::detach::{DetachSubnet, RemoveSubPorts};
@@ -20,7 +10,6 @@ use windlass_activities::kuryr::finalizers::{DeleteGatewayService, RemoveFinaliz
 use windlass_activities::kuryr::ports::DeletePorts;
 use windlass_activities::kuryr::remains::ReportRemains;
 use windlass_activities::kuryr::sweep::SweepKuryr;
-use windlass_activities::machine_health::{ListHealthChecks, PauseHealthCheck, ResumeHealthCheck};
 use windlass_activities::network::backup::BackUpNetwork;
 use windlass_activities::network::check::CheckMigration;
 use windlass_activities::network::egress::AwaitEgress;
@@ -35,7 +24,6 @@ use windlass_activities::network::stranded::AwaitPods;
 use windlass_activities::network::switch::{AwaitMultus, SwitchPlugin};
 use windlass_activities::network::tunnels::CheckTunnels;
 use windlass_activities::network::{NetworkPlugin, narrowed};
-use windlass_activities::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck};
 use windlass_activities::ovn::backup::BackUpDatabase;
 use windlass_activities::ovn::central::{AwaitCentralRollout, RemoveCentralPod, SetCentralMembers};
 use windlass_activities::ovn::check::CheckCentral;
@@ -46,14 +34,28 @@ use windlass_activities::ovn::label::LabelNode;
 use windlass_activities::ovn::members::AwaitMembers;
 use windlass_activities::ovn::monitor::MoveMonitor;
 use windlass_activities::ovn::{OvnNamespace, in_namespace};
-use windlass_activities::pool::{AwaitPool, ListPools, PausePool, ReleasePool, ReturnPool};
 use windlass_activities::preflight::Preflight;
 use windlass_activities::rbac::{LEASE, MIRROR, Permission, lacking, needed_for, on};
-use windlass_activities::release::{ResolveHop, ResolvePath};
-use windlass_activities::target::{CheckDisconnected, CheckRisks, ResolveTarget, SetUpstream};
-use windlass_activities::update::{AwaitControlPlane, ReadUpdateState, RequestUpdate};
-use windlass_activities::verify::{CheckHealth, FinalVerification};
-use windlass_activities::{CallError, Cluster};
+use windlass_activities::update::admin_ack::{AcknowledgeGate, ReadGates};
+use windlass_activities::update::canary::{
+    AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered, ChooseWaves, CordonNode, CreateWavePool,
+    DeleteWavePool, DrainNode, FindLeftWaves, LabelWave, ReadWave, UncordonNode, UnlabelWave,
+};
+use windlass_activities::update::channel::{AwaitUpdatesRetrieved, SetChannel};
+use windlass_activities::update::control_plane::{AwaitControlPlane, ReadUpdateState, RequestUpdate};
+use windlass_activities::update::credentials::{
+    AwaitCredentialsUpgradeable, CheckCredentialFiles, ReadCredentials, SetUpgradeableTo,
+};
+use windlass_activities::update::deadline::ReadDeadlines;
+use windlass_activities::update::estimate::ReadEstimates;
+use windlass_activities::update::inventory::ReadInventory;
+use windlass_activities::update::machine_health::{ListHealthChecks, PauseHealthCheck, ResumeHealthCheck};
+use windlass_activities::update::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck};
+use windlass_activities::update::pool::{AwaitPool, ListPools, PausePool, ReleasePool, ReturnPool};
+use windlass_activities::update::release::{ResolveHop, ResolvePath};
+use windlass_activities::update::target::{CheckDisconnected, CheckRisks, ResolveTarget, SetUpstream};
+use windlass_activities::update::verify::{CheckHealth, FinalVerification};
+use windlass_cluster::{CallError, Cluster};
 use windlass_engine::{Activity, ActivityName};
 use windlass_sim::snapshot::{KINDS, Kept, Reach};
 use windlass_workflows::{

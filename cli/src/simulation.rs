@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use windlass_activities::openstack::{CloudAccess, Secret};
 use windlass_activities::parse;
+use windlass_cluster::openstack::{CloudAccess, Secret};
 use windlass_engine::{Clock, Timestamp};
 use windlass_sim::hazards::{self, Faults};
 use windlass_sim::kube_ovn::real::{RealRaft, Settings};

@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
+use windlass_activities::OUTAGE_BUDGET;
 use windlass_activities::network::reboot::{ArmReboot, Boot, ReadServers, look_at_hosts};
-use windlass_activities::{OUTAGE_BUDGET, Settings};
+use windlass_cluster::Settings;
 use windlass_engine::view::{RunView, StepKind, StepView};
 use windlass_engine::{Activity as _, OpenRun, Timestamp};
 

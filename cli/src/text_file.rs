@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
-use windlass_activities::parse::decode;
+use windlass_cluster::encoding::decode;
 
 use crate::failure::{Failure, Kind};
 

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgMatches, Command};
-use windlass_activities::shell;
+use windlass_cluster::shell;
 
 use crate::failure::Failure;
 use crate::help;

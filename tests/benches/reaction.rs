@@ -8,8 +8,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::sync::mpsc;
 use windlass_activities::condition::Verdict;
-use windlass_activities::views::Node;
-use windlass_activities::{Cluster, Connection, Patch, Settings, Wait, wait_for};
+use windlass_activities::{Wait, wait_for};
+use windlass_cluster::views::Node;
+use windlass_cluster::{Cluster, Connection, Patch, Settings};
 use windlass_engine::control::{Request, What};
 use windlass_engine::journal::{DiskJournal, JournalOptions};
 use windlass_engine::{

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
 use tokio::sync::Notify;
-use windlass_activities::{Cluster, Settings};
+use windlass_cluster::{Cluster, Settings};
 use windlass_engine::control::{Request, What, record_offline_with};
 use windlass_engine::journal::{DiskJournal, Journal, JournalOptions, JournalReader};
 use windlass_engine::{

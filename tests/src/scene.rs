@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use windlass_activities::ovn::kick::KickServer;
 use windlass_activities::ovn::label::{LabelNode, NodeLabel};
 use windlass_activities::ovn::{Central, Database, OvnNamespace, Placement};
-use windlass_activities::{Cluster, NodeName, Settings};
+use windlass_cluster::{Cluster, NodeName, Settings};
 use windlass_engine::{Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, RunId, Timestamp};
 use windlass_sim::kube_ovn::real::RealRaft;
 use windlass_sim::kube_ovn::{KubeOvn, KubeOvnShape};

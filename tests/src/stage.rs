@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use chrono::{DateTime, TimeZone, Utc};
 use serde_json::Value;
 use tempfile::TempDir;
-use windlass_activities::estimate::Estimates;
-use windlass_activities::inventory::Inventory;
-use windlass_activities::openstack::{CloudAccess, Secret};
-use windlass_activities::{Cluster, Settings};
+use windlass_activities::update::estimate::Estimates;
+use windlass_activities::update::inventory::Inventory;
+use windlass_cluster::openstack::{CloudAccess, Secret};
+use windlass_cluster::{Cluster, Settings};
 use windlass_engine::control::{Refusal, Request, What, record_offline, record_offline_with};
 use windlass_engine::journal::{Journal, MemoryJournal};
 use windlass_engine::{

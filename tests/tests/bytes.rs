@@ -5,7 +5,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use peak_alloc::PeakAlloc;
-use windlass_activities::Cluster;
+use windlass_cluster::Cluster;
 use windlass_engine::view::RunView;
 use windlass_engine::{OpenRun, Record, Registry, RunId, Timestamp, replay};
 use windlass_tests::readers::{self, cluster, event, export, log, plan};

@@ -5,13 +5,13 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::NodeName;
-use windlass_activities::canary::{
+use windlass_activities::update::canary::{
     AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered, CanarySpec, ChooseWaves, CordonNode,
     CreateWavePool, DeleteWavePool, DrainNode, LabelWave, NodeUncordoned, OnFailure, ReadWave, UncordonNode, UnlabelWave, Wave,
     WaveState,
 };
-use windlass_activities::health::ProbeHealth;
+use windlass_activities::update::health::ProbeHealth;
+use windlass_cluster::NodeName;
 use windlass_engine::{Gate, WorkflowContext, WorkflowError, WorkflowResult};
 
 use crate::limits::WAIT_RETRIES;

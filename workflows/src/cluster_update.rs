@@ -1,12 +1,12 @@
 //! A cluster update within a minor release or to the next one, on the steps of the EUS-to-EUS update.
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::graph::UNREAD;
 use windlass_activities::preflight::Preflight;
-use windlass_activities::release::{Hop, Minor, Release};
-use windlass_activities::shell::quote;
-use windlass_activities::target::{CheckDisconnected, ResolveTarget, Target, Wanted};
-use windlass_activities::{Channel, PoolName};
+use windlass_activities::update::graph::UNREAD;
+use windlass_activities::update::release::{Hop, Minor, Release};
+use windlass_activities::update::target::{CheckDisconnected, ResolveTarget, Target, Wanted};
+use windlass_cluster::shell::quote;
+use windlass_cluster::{Channel, PoolName};
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
 use crate::terms::Terms;

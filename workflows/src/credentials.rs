@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use windlass_activities::credentials::{
+use windlass_activities::update::credentials::{
     AwaitCredentialsUpgradeable, CheckCredentialFiles, CredentialFiles, CredentialsMode, CredentialsSpec, CredentialsState,
     ExtractRequests, ReadCredentials, RunCcoctl, SetUpgradeableTo,
 };
-use windlass_activities::release::Release;
-use windlass_activities::shell::{join, quote};
+use windlass_activities::update::release::Release;
+use windlass_cluster::shell::{join, quote};
 use windlass_engine::{Gate, WorkflowContext, WorkflowResult};
 
 use crate::limits::WAIT_RETRIES;

@@ -3,9 +3,9 @@
 //! otherwise, and why, is in docs/eus-update.md.
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::graph::UNREAD;
-use windlass_activities::release::{Hop, Minor, Release, ResolvePath, UpdatePath};
-use windlass_activities::{Channel, PoolName};
+use windlass_activities::update::graph::UNREAD;
+use windlass_activities::update::release::{Hop, Minor, Release, ResolvePath, UpdatePath};
+use windlass_cluster::{Channel, PoolName};
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
 use crate::terms::Terms;

@@ -3,10 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use windlass_activities::Cluster;
-use windlass_activities::admin_ack::{Gate, Gates};
-use windlass_activities::canary::{ReadWave, WaveState, Waves};
-use windlass_activities::estimate::{Estimates, Spread};
 use windlass_activities::kuryr::KuryrInventory;
 use windlass_activities::network::check::MigrationReport;
 use windlass_activities::network::infer::Inferred;
@@ -14,9 +10,13 @@ use windlass_activities::network::live::AwaitLivePhase;
 use windlass_activities::network::reboot::{AwaitReboots, Logins, ReadServers};
 use windlass_activities::network::tunnels::TunnelsSeen;
 use windlass_activities::ovn::check::CentralReport;
-use windlass_activities::pool::{AwaitPool, PoolState};
 use windlass_activities::preflight::PreflightReport;
-use windlass_activities::release::{Release, ResolveHop};
+use windlass_activities::update::admin_ack::{Gate, Gates};
+use windlass_activities::update::canary::{ReadWave, WaveState, Waves};
+use windlass_activities::update::estimate::{Estimates, Spread};
+use windlass_activities::update::pool::{AwaitPool, PoolState};
+use windlass_activities::update::release::{Release, ResolveHop};
+use windlass_cluster::Cluster;
 use windlass_engine::foresee::{Answer, Asked, Deed, Foresight, Oracle, Unforeseeable, foresee};
 use windlass_engine::{ActivityError, Clock, FailureKind, Json, Registry, Timestamp};
 

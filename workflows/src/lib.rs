@@ -28,7 +28,7 @@ mod window;
 
 use std::sync::Arc;
 
-use windlass_activities::Cluster;
+use windlass_cluster::Cluster;
 use windlass_engine::Registry;
 
 pub use plan::{PlacedStep, Plan, PlannedStep};

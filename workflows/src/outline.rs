@@ -3,11 +3,11 @@
 //! It comes out of the same draft as the plan and is no part of what is approved, so its words may change.
 
 use serde::Serialize;
-use windlass_activities::canary::{AwaitWaveHealthy, ChooseWaves, Wave, Waves};
-use windlass_activities::pool::{AwaitPool, ListPools, PoolState};
-use windlass_activities::release::{Release, ResolvePath, UpdatePath};
-use windlass_activities::target::{ResolveTarget, Target};
-use windlass_activities::update::AwaitControlPlane;
+use windlass_activities::update::canary::{AwaitWaveHealthy, ChooseWaves, Wave, Waves};
+use windlass_activities::update::control_plane::AwaitControlPlane;
+use windlass_activities::update::pool::{AwaitPool, ListPools, PoolState};
+use windlass_activities::update::release::{Release, ResolvePath, UpdatePath};
+use windlass_activities::update::target::{ResolveTarget, Target};
 use windlass_engine::foresee::{Asked, Deed, Foreseen};
 use windlass_engine::{Activity as _, Effect, Timestamp};
 

@@ -1,16 +1,16 @@
 //! From a draft of a run to the plan that people read and approve.
 
-use windlass_activities::deadline::Deadline;
-use windlass_activities::estimate::Estimates;
-use windlass_activities::inventory::Inventory;
 use windlass_activities::network::infer::Inferred;
 use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::ovn::check::CentralReport;
 use windlass_activities::ovn::list;
-use windlass_activities::pool::PoolState;
-use windlass_activities::release::UpdatePath;
-use windlass_activities::target::Target;
+use windlass_activities::update::deadline::Deadline;
+use windlass_activities::update::estimate::Estimates;
+use windlass_activities::update::inventory::Inventory;
+use windlass_activities::update::pool::PoolState;
+use windlass_activities::update::release::UpdatePath;
+use windlass_activities::update::target::Target;
 use windlass_activities::windows::{Calendar, FindWindow, Placement};
 use windlass_engine::foresee::{Asked, Deed};
 use windlass_engine::{Activity as _, Effect, Json, Registry, WorkflowError};

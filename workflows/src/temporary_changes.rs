@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use windlass_activities::canary::{ReadWave, Wave};
-use windlass_activities::machine_health::{HealthCheckResumed, ListHealthChecks, PauseHealthCheck, ResumeHealthCheck, is_ours};
-use windlass_activities::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck};
-use windlass_activities::pool::{ListPools, Pause, PausePool, PoolReturned, PoolState, ReturnPool};
-use windlass_activities::{HealthCheckName, PoolName};
+use windlass_activities::update::canary::{ReadWave, Wave};
+use windlass_activities::update::machine_health::{
+    HealthCheckResumed, ListHealthChecks, PauseHealthCheck, ResumeHealthCheck, is_ours,
+};
+use windlass_activities::update::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck};
+use windlass_activities::update::pool::{ListPools, Pause, PausePool, PoolReturned, PoolState, ReturnPool};
+use windlass_cluster::{HealthCheckName, PoolName};
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
 use crate::canary::give_wave_back;
@@ -335,7 +337,7 @@ fn node_health_text(check: &HealthCheckName) -> String {
 
 #[cfg(test)]
 mod tests {
-    use windlass_activities::RenderedConfig;
+    use windlass_cluster::RenderedConfig;
 
     use super::*;
 

@@ -1,14 +1,14 @@
 //! What a person settles for an update besides where it goes: when, how carefully, and with what prepared.
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::PoolName;
-use windlass_activities::canary::CanarySpec;
-use windlass_activities::credentials::CredentialsSpec;
-use windlass_activities::estimate::Estimates;
-use windlass_activities::health::HealthProbes;
 use windlass_activities::preflight::{AcceptedCheck, LongestStep, Preflight};
-use windlass_activities::release::Minor;
+use windlass_activities::update::canary::CanarySpec;
+use windlass_activities::update::credentials::CredentialsSpec;
+use windlass_activities::update::estimate::Estimates;
+use windlass_activities::update::health::HealthProbes;
+use windlass_activities::update::release::Minor;
 use windlass_activities::windows::{Blackout, Calendar};
+use windlass_cluster::PoolName;
 use windlass_engine::Timestamp;
 
 /// The terms of an update. Everything absent is as it was before the term existed, so that old runs replay.

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use windlass_activities::estimate::{Estimates, Spread};
 use windlass_activities::network::live::AwaitLivePhase;
 use windlass_activities::network::reboot::AwaitReboots;
-use windlass_activities::pool::{AwaitPool, PoolState};
+use windlass_activities::update::estimate::{Estimates, Spread};
+use windlass_activities::update::pool::{AwaitPool, PoolState};
 use windlass_engine::{Activity as _, Json};
 
 use crate::duration::in_words;

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
+use windlass_cluster::views::{ClusterOperator, ClusterVersion, Condition, Conditions as _, HistoryState, Status, View as _};
+use windlass_cluster::{PoolName, Snapshot};
 use windlass_engine::Timestamp;
 
 use super::refusal::{Outlook, Refusal, refusal};
 use super::{Concern, Reason, Verdict, operator_troubles, pool_rolled_out};
-use crate::ids::PoolName;
-use crate::release::Release;
-use crate::snapshot::Snapshot;
-use crate::views::{ClusterOperator, ClusterVersion, Condition, Conditions as _, HistoryState, Status, View as _};
+use crate::update::release::Release;
 
 /// A refusal that stands this long is about this request; before that it may be left from the one before.
 const REFUSAL_LIMIT: Duration = Duration::from_secs(60);
@@ -184,9 +183,11 @@ fn progress_of(version: &ClusterVersion, release: &Release) -> Vec<Reason> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixtures::{at, condition, healthy, node, operator, pool, release, updated_to, version};
+    use windlass_cluster::testing::fixtures::{at, condition, healthy, node, operator, pool, version};
+    use windlass_cluster::views::{DesiredUpdate, HistoryEntry};
+
     use super::*;
-    use crate::views::{DesiredUpdate, HistoryEntry};
+    use crate::testing::{release, updated_to};
 
     fn check(edit: impl Fn(&mut Snapshot), expect: &str) {
         let mut snapshot = healthy();
@@ -273,7 +274,7 @@ mod tests {
     /// upstream: arbiter-required-for-upgrade
     #[test]
     fn pools_that_the_update_includes_are_waited_for_as_master_is() {
-        let arbiter = |edit: fn(&mut crate::views::MachineConfigPool)| {
+        let arbiter = |edit: fn(&mut windlass_cluster::views::MachineConfigPool)| {
             move |snapshot: &mut Snapshot| {
                 let mut arbiter = snapshot.pool(&"worker".into()).unwrap().clone();
                 arbiter.metadata.name = Some("arbiter".to_owned());

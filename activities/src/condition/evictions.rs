@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use windlass_cluster::NodeName;
+use windlass_cluster::shell::quote;
+use windlass_cluster::views::{Budget, Pod, View};
 use windlass_engine::Timestamp;
 
 use super::{Concern, Reason};
-use crate::ids::NodeName;
-use crate::shell::quote;
-use crate::views::{Budget, Pod, View};
 
 /// A drain that lasts longer is reported as slow even if nothing is found that blocks it: most end within two to four minutes.
 const SLOW_DRAIN: Duration = Duration::from_secs(10 * 60);
@@ -172,7 +172,7 @@ fn stuck(subject: String, left: &[&Pod], now: Timestamp) -> Option<Reason> {
 /// When a pod that was told to end is stuck: the server's time of deletion has the pod's grace in it.
 fn deadline(pod: &Pod) -> Option<Timestamp> {
     let ends = pod.metadata.deletion_timestamp.as_ref()?;
-    Some(crate::views::timestamp(ends).plus(STUCK))
+    Some(windlass_cluster::views::timestamp(ends).plus(STUCK))
 }
 
 /// `pod a`, `pods a, b, c and 2 more`.
@@ -190,8 +190,8 @@ fn full_name<K: View>(object: &K) -> String {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use windlass_cluster::testing::fixtures::at;
 
-    use super::super::fixtures::at;
     use super::*;
 
     fn pod(name: &str, app: &str, owner: &str) -> Pod {

@@ -4,8 +4,8 @@
 //! generation are compared first. Sources: the ClusterVersion, ClusterOperator and MachineConfigPool APIs, and the
 //! thresholds of `oc adm upgrade status`.
 
-mod asides;
 mod control_plane;
+mod diagnostics;
 mod evictions;
 mod nodes;
 mod operators;
@@ -15,8 +15,8 @@ mod report;
 mod updates;
 mod verdict;
 
-pub use asides::{Asides, merged};
 pub use control_plane::{acceptance_limit, control_plane_done};
+pub use diagnostics::{Asides, merged};
 pub use evictions::{Evictions, HeldPods, evictions, held_together, namespaces_left};
 pub(crate) use nodes::{configuring, not_ready};
 pub use nodes::{drains_blocked, nodes_healthy};
@@ -25,6 +25,3 @@ pub use pools::{pool_paused, pool_rolled_out, pool_troubles};
 pub use report::{Finding, HELD_UP, NodeRollout, Phase, PoolRollout, Severity, WaitReport, rollouts};
 pub use updates::{offers_minor, updates_retrieved};
 pub use verdict::{Concern, Reason, Verdict, told};
-
-#[cfg(test)]
-pub(crate) mod fixtures;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use windlass_cluster::views::{Conditions as _, Node, Status, View as _};
+use windlass_cluster::{NodeName, Snapshot};
+
 use super::{Concern, Reason, Verdict};
-use crate::ids::NodeName;
-use crate::snapshot::Snapshot;
-use crate::views::{Conditions as _, Node, Status, View as _};
 
 /// A drain that lasts longer is looked into: most end within two to four minutes, and the operator says nothing for an
 /// hour.
@@ -99,7 +99,8 @@ pub(crate) fn subject(node: &Node) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixtures::{at, healthy, node};
+    use windlass_cluster::testing::fixtures::{at, healthy, node};
+
     use super::*;
 
     #[test]
@@ -147,7 +148,7 @@ mod tests {
             });
             assert_eq!(nodes_healthy(&snapshot).to_string(), expect);
             let worker = snapshot.pool(&"worker".into()).unwrap();
-            assert_eq!(snapshot.nodes_of(worker).map(crate::views::View::name).collect::<Vec<_>>(), ["worker-0"]);
+            assert_eq!(snapshot.nodes_of(worker).map(windlass_cluster::views::View::name).collect::<Vec<_>>(), ["worker-0"]);
         };
         check(&|_| {}, "5 nodes ready, schedulable and settled");
         check(&|node| node.spec.unschedulable = true, "5 nodes ready, schedulable and settled");

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use windlass_cluster::Snapshot;
+use windlass_cluster::views::{ClusterOperator, Conditions as _, Status, View as _};
 use windlass_engine::Timestamp;
 
 use super::{Concern, Reason, Verdict};
-use crate::snapshot::Snapshot;
-use crate::views::{ClusterOperator, Conditions as _, Status, View as _};
 
 /// `oc adm upgrade status` mentions an operator that is unavailable or degraded this long.
 const NOTEWORTHY: Duration = Duration::from_secs(5 * 60);
@@ -66,7 +66,8 @@ fn trouble(
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixtures::{at, healthy, operator};
+    use windlass_cluster::testing::fixtures::{at, healthy, operator};
+
     use super::*;
 
     #[test]

@@ -3,11 +3,11 @@
 //! Right after a pool is told to move its old status is still green, so the target, the generations and the nodes'
 //! own annotations are compared before any condition is believed.
 
+use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, View as _};
+use windlass_cluster::{PoolName, RenderedConfig, Snapshot};
+
 use super::nodes::{configuring, not_ready};
 use super::{Concern, Reason, Verdict};
-use crate::ids::{PoolName, RenderedConfig};
-use crate::snapshot::Snapshot;
-use crate::views::{Conditions as _, MachineConfigPool, Node, Status, View as _};
 
 /// Whether every node of a pool has the pool's target configuration and is back.
 ///
@@ -83,7 +83,7 @@ fn unfinished(pool: &MachineConfigPool) -> Option<Reason> {
         && status.unavailable_machine_count == 0
         && status.degraded_machine_count == 0;
     let settled = status.configuration.name == target(pool) && pool.says("Updated") == Status::True;
-    let since = pool.holds("Updating").or_else(|| pool.condition("Updated")).and_then(crate::views::Condition::since);
+    let since = pool.holds("Updating").or_else(|| pool.condition("Updated")).and_then(windlass_cluster::views::Condition::since);
     (!whole || !settled).then(|| Reason::waiting(subject(pool), format!("is moving to {}: {counts}", target(pool))).since(since))
 }
 
@@ -109,7 +109,8 @@ fn target(pool: &MachineConfigPool) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixtures::{condition, healthy, node, pool};
+    use windlass_cluster::testing::fixtures::{condition, healthy, node, pool};
+
     use super::*;
 
     /// A picture of pool `worker` on its way from `r0` to `r1`, changed by `edit`.
@@ -202,7 +203,7 @@ mod tests {
     fn a_blocked_drain_comes_first_and_only_for_nodes_of_the_pool() {
         let blocked = |snapshot: &mut Snapshot| {
             at_target(snapshot);
-            let since = super::super::fixtures::at(-15);
+            let since = windlass_cluster::testing::fixtures::at(-15);
             snapshot.draining_since =
                 std::sync::Arc::new([("worker-0".to_owned(), since), ("master-0".to_owned(), since)].into());
         };
@@ -240,7 +241,7 @@ mod tests {
         }
         let check = |pool: &str, expect: &[&str]| {
             let pool = snapshot.pool(&pool.into()).unwrap();
-            assert_eq!(snapshot.nodes_of(pool).map(crate::views::View::name).collect::<Vec<_>>(), expect);
+            assert_eq!(snapshot.nodes_of(pool).map(windlass_cluster::views::View::name).collect::<Vec<_>>(), expect);
         };
         check("master", &["master-0", "master-1", "master-2"]);
         check("worker", &["worker-0"]);

@@ -3,7 +3,7 @@
 //! Source: `syncPayload` and the preconditions of the cluster-version operator. It tries again every two to four minutes, so a
 //! cause that goes away needs no new request.
 
-use crate::views::Condition;
+use windlass_cluster::views::Condition;
 
 /// Why a release is not accepted.
 #[derive(Clone, PartialEq, Eq, Debug)]

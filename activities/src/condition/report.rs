@@ -1,13 +1,13 @@
 //! What a wait reports for programs that show it, beside the text: each finding by itself, and the nodes of a pool that rolls out.
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::Snapshot;
+use windlass_cluster::shell::quote;
+use windlass_cluster::views::{MachineConfigPool, Node, View as _};
 use windlass_engine::Timestamp;
 
 use super::nodes::not_ready;
 use super::{Concern, Reason};
-use crate::shell::quote;
-use crate::snapshot::Snapshot;
-use crate::views::{MachineConfigPool, Node, View as _};
 
 /// How many findings are reported; the rest is counted.
 const FINDINGS: usize = 8;
@@ -207,10 +207,11 @@ fn of_node(snapshot: &Snapshot, node: &Node, target: &str, reasons: &[Reason]) -
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixtures::{at, healthy, node, pool};
+    use windlass_cluster::NodeName;
+    use windlass_cluster::testing::fixtures::{at, healthy, node, pool};
+    use windlass_cluster::views::Status;
+
     use super::*;
-    use crate::ids::NodeName;
-    use crate::views::Status;
 
     #[test]
     fn a_finding_has_its_own_command_or_the_usual_one() {

@@ -1,10 +1,10 @@
 //! The offered updates: read anew for a channel, and whether one of them is offered.
 
+use windlass_cluster::views::{ClusterVersion, Conditions as _, PublishedRelease, Status};
+use windlass_cluster::{Channel, Snapshot};
+
 use super::{Concern, Reason, Verdict};
-use crate::ids::Channel;
-use crate::release::{Minor, Release};
-use crate::snapshot::Snapshot;
-use crate::views::{ClusterVersion, Conditions as _, PublishedRelease, Status};
+use crate::update::release::{Minor, Release};
 
 /// Reasons with which the update service says that asking again will not help.
 const FINAL: [&str; 7] =
@@ -98,8 +98,10 @@ fn join(offered: &[&str]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixtures::{condition, healthy, offer, release, version};
+    use windlass_cluster::testing::fixtures::{condition, healthy, version};
+
     use super::*;
+    use crate::testing::{offer, release};
 
     /// upstream: `no-plain-updates-is-null`
     fn check(edit: &dyn Fn(&mut ClusterVersion), expect: &str) {
@@ -143,9 +145,9 @@ mod tests {
         let risky = |risk: &'static str| {
             move |version: &mut ClusterVersion| {
                 retrieved(Status::True)(version);
-                version.status.conditional_updates = vec![crate::views::ConditionalUpdate {
+                version.status.conditional_updates = vec![windlass_cluster::views::ConditionalUpdate {
                     release: offer("4.17.9", &["eus-4.18"]),
-                    risks: vec![crate::views::ConditionalRisk {
+                    risks: vec![windlass_cluster::views::ConditionalRisk {
                         name: risk.to_owned(),
                         message: "It boots slowly.".to_owned(),
                         ..Default::default()

@@ -1,8 +1,7 @@
 use std::fmt;
 
+use windlass_cluster::NodeName;
 use windlass_engine::Timestamp;
-
-use crate::ids::NodeName;
 
 /// What a condition says of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{Budget, MachineConfigPool, Node, Pod, View as _};
+use windlass_cluster::{Cluster, PoolName, Query, membership};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{Allowance, Budgets};
-use crate::cluster::{Cluster, Query};
-use crate::ids::PoolName;
-use crate::snapshot::membership;
-use crate::views::{Budget, MachineConfigPool, Node, Pod, View as _};
 
 /// Looks for PDBs that will not let the nodes of a pool drain.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::cluster::{Cluster, Query};
-use crate::error::CallError;
-use crate::ids::NodeName;
-use crate::views::{Budget, Pod, View as _};
+use windlass_cluster::views::{Budget, Pod, View as _};
+use windlass_cluster::{CallError, Cluster, NodeName, Query};
 
 /// What keeps a node from draining.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -88,7 +86,7 @@ pub fn blocked(node: &NodeName, pods: &[Pod], budgets: &[Budget]) -> BlockedDrai
     }
 }
 
-fn full_name<K: crate::views::View>(object: &K) -> String {
+fn full_name<K: windlass_cluster::views::View>(object: &K) -> String {
     format!("{}/{}", object.namespace_name(), object.name())
 }
 

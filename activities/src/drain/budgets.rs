@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::views::{Budget, Pod, View};
+use windlass_cluster::views::{Budget, Pod, View};
 
 /// The budgets of a cluster, with the pods that tell whether a drain meets them.
 pub(crate) struct Budgets<'a> {

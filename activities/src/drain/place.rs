@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::views::{Node, NodeSelector, PersistentVolume, Pod, Quantity, Status, Taint, View as _};
+use windlass_cluster::views::{Node, NodeSelector, PersistentVolume, Pod, Quantity, Status, Taint, View as _};
 
 /// What is reckoned with, in the order of [`Amounts`].
 const RESOURCES: [&str; 3] = ["cpu", "memory", "pods"];
@@ -100,7 +100,7 @@ fn allocatable(node: &Node) -> Amounts {
 }
 
 fn is_open(node: &Node) -> bool {
-    use crate::views::Conditions as _;
+    use windlass_cluster::views::Conditions as _;
     !node.spec.unschedulable && node.says("Ready") == Status::True
 }
 

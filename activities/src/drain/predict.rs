@@ -5,13 +5,13 @@ use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::NodeName;
+use windlass_cluster::views::{MachineConfigPool, Node, Pod, View as _};
 use windlass_engine::Timestamp;
 
 use super::budgets::{Allowance, Budgets, is_of_machine};
 use super::place::{Lack, Places};
-use crate::ids::NodeName;
 use crate::preflight::Facts;
-use crate::views::{MachineConfigPool, Node, Pod, View as _};
 
 /// How a node will drain.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

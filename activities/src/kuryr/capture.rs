@@ -3,14 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::openstack::{
+    Balancer, Cloud, FloatingIp, Network, Port, Resource, Router, SecurityGroup, Subnet, SubnetPool, Trunk,
+};
+use windlass_cluster::views::{
+    ClusterNetwork, Infrastructure, KuryrLoadBalancer, KuryrNetwork, KuryrNetworkPolicy, Service, View as _,
+};
+use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::exposed::exposed;
 use super::inventory::{KuryrInventory, KuryrNet, KuryrRouter, KuryrTrunk, Named, TAG_PREFIX, tag_of};
 use super::remains::{KuryrRemains, node_rules, unused_ips};
-use crate::cluster::{Cluster, Query};
-use crate::openstack::{Balancer, Cloud, FloatingIp, Network, Port, Resource, Router, SecurityGroup, Subnet, SubnetPool, Trunk};
-use crate::views::{ClusterNetwork, Infrastructure, KuryrLoadBalancer, KuryrNetwork, KuryrNetworkPolicy, Service, View as _};
 
 /// How the installer describes a router that it made: that one was there before Kuryr, and other things hang on it.
 const INSTALLERS: &str = "Created By OpenShift Installer";
@@ -144,20 +148,6 @@ pub(super) async fn namespace_networks(cloud: &Cloud<'_>, tag: &str) -> Result<V
     Ok(judge(&named, &InCloud::read(cloud, tag, &named).await?)?.networks)
 }
 
-impl Port {
-    /// Whether it is a router's interface, or the SNAT port that a distributed router adds and removes with one.
-    pub(super) fn is_router_interface(&self) -> bool {
-        let owner = self.device_owner.as_str();
-        owner.starts_with("network:router_interface")
-            || matches!(owner, "network:ha_router_replicated_interface" | "network:router_centralized_snat")
-    }
-
-    /// Whether it comes and goes with its network.
-    pub(super) fn is_networks_own(&self) -> bool {
-        matches!(self.device_owner.as_str(), "network:dhcp" | "network:distributed")
-    }
-}
-
 fn by_id<R: Resource>(objects: Vec<R>) -> BTreeMap<String, R> {
     objects.into_iter().map(|object| (object.id().to_owned(), object)).collect()
 }
@@ -184,13 +174,6 @@ fn service_network(cluster: &str) -> String {
 /// Whether an object carries a tag.
 pub(super) fn carries<R: Resource>(object: &R, tag: &str) -> bool {
     object.tags().iter().any(|own| own == tag)
-}
-
-impl Balancer {
-    /// Whether it carries a tag, in its tags or as a word of its description.
-    pub(super) fn carries(&self, tag: &str) -> bool {
-        carries(self, tag) || self.description.split([' ', ',', ';']).any(|word| word == tag)
-    }
 }
 
 /// From what is named and what is there to what is Kuryr's and this cluster's.

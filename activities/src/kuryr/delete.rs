@@ -4,13 +4,13 @@ use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_cluster::openstack::{Balancer, CallFailed, Cloud, Network, Resource, Router, SecurityGroup, SubnetPool};
+use windlass_cluster::shell::quote;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe};
 
 use super::capture::{carries, namespace_networks, needed_for, routed_by};
-use crate::cluster::Cluster;
-use crate::openstack::{Balancer, CallFailed, Cloud, Network, Resource, Router, SecurityGroup, SubnetPool};
-use crate::requests::ASSUMED;
-use crate::shell::quote;
+use crate::text::requests::ASSUMED;
 
 /// How soon an object that is still needed, or still being deleted, is looked at again.
 const PAUSE: Duration = Duration::from_secs(10);

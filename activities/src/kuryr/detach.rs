@@ -3,11 +3,11 @@
 use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use windlass_cluster::Cluster;
+use windlass_cluster::openstack::{CallFailed, Network, Port, Resource, Router, Subnet, Trunk};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::capture::carries;
-use crate::cluster::Cluster;
-use crate::openstack::{CallFailed, Network, Port, Resource, Router, Subnet, Trunk};
 
 /// Takes one of Kuryr's subnets off the router.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-
-use crate::openstack::FloatingIp;
-use crate::views::{Service, View as _};
+use windlass_cluster::openstack::FloatingIp;
+use windlass_cluster::views::{Service, View as _};
 
 /// Asks the cloud controller manager for a load balancer without a floating IP.
 const INTERNAL: &str = "service.beta.kubernetes.io/openstack-internal-load-balancer";

@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use windlass_cluster::views::{
+    KuryrLoadBalancer, KuryrNetwork, KuryrNetworkPolicy, KuryrPort, NetworkPolicy, Pod, Service, View,
+};
+use windlass_cluster::{CallError, Cluster, Patch, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
-
-use crate::cluster::{Cluster, Patch, Query};
-use crate::error::CallError;
-use crate::views::{KuryrLoadBalancer, KuryrNetwork, KuryrNetworkPolicy, KuryrPort, NetworkPolicy, Pod, Service, View};
 
 /// How often an object that somebody else changes meanwhile is read anew.
 const ROUNDS: u32 = 10;
@@ -93,7 +93,7 @@ impl Activity for RemoveFinalizers {
     }
 
     fn assumed(&self) -> Option<FinalizersRemoved> {
-        Some(FinalizersRemoved { removed: 0, evidence: crate::requests::ASSUMED.to_owned() })
+        Some(FinalizersRemoved { removed: 0, evidence: crate::text::requests::ASSUMED.to_owned() })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<FinalizersRemoved, ActivityError> {

@@ -22,7 +22,7 @@ use windlass_engine::Registry;
 pub use inventory::{KuryrInventory, KuryrNet, KuryrRouter, KuryrTrunk, Named};
 pub(crate) use permissions::needed_by;
 
-use crate::cluster::Cluster;
+use windlass_cluster::Cluster;
 
 /// Registers the activities of this family, to work on `cluster`.
 pub(crate) fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_cluster::openstack::{CallFailed, Network, Port, Resource};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::capture::carries;
-use crate::cluster::Cluster;
-use crate::openstack::{CallFailed, Network, Port, Resource};
 
 /// How many deletions may be under way at a time, as in the vendor's text: Neutron serves other clusters, too.
 const AT_A_TIME: usize = 20;

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
+use windlass_cluster::openstack::{FloatingIp, GroupRule, SecurityGroup};
+use windlass_cluster::views::{ClusterNetwork, Service};
+use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::capture::carries;
 use super::exposed::{ExposedService, exposed};
 use super::inventory::{Named, tag_of};
-use crate::cluster::{Cluster, Query};
-use crate::openstack::{FloatingIp, GroupRule, SecurityGroup};
-use crate::views::{ClusterNetwork, Service};
 
 /// How Kuryr describes the floating IPs that it allocates.
 const ALLOCATED_BY_KURYR: &str = "kuryr_lb";

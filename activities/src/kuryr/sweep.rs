@@ -1,11 +1,11 @@
 //! The last look: what of Kuryr's is still in the cloud.
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::capture::{InCloud, InCluster, judge};
 use super::inventory::{KuryrInventory, tag_of};
-use crate::cluster::Cluster;
 
 /// What the clean-up deletes.
 const DELETED: &str = "Kuryr's networks, load balancers, security groups and subnet pools";
@@ -38,7 +38,7 @@ impl Activity for SweepKuryr {
     }
 
     fn assumed(&self) -> Option<KuryrSwept> {
-        Some(KuryrSwept { evidence: crate::requests::ASSUMED.to_owned() })
+        Some(KuryrSwept { evidence: crate::text::requests::ASSUMED.to_owned() })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<KuryrSwept, ActivityError> {

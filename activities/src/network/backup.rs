@@ -4,14 +4,13 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use windlass_cluster::dynamic::Served;
+use windlass_cluster::{Cluster, view};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::egress::EgressObjects;
 use super::{CLUSTER, NetworkPlugin};
-use crate::cluster::Cluster;
-use crate::requests::ASSUMED;
-use crate::views::view;
-use crate::whole::Served;
+use crate::text::requests::ASSUMED;
 
 /// Copies what is wished of the network, and what the network operator is told.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -5,8 +5,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use serde::Deserialize;
-
-use crate::views::{ConfigMap, HostInterface, HostRoute, Node, NodeNetworkState, View as _};
+use windlass_cluster::views::{ConfigMap, HostInterface, HostRoute, Node, NodeNetworkState, View as _};
 
 /// Where the installer left its own configuration.
 pub(super) const INSTALL_CONFIG: (&str, &str) = ("kube-system", "cluster-config-v1");

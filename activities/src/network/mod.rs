@@ -31,7 +31,7 @@ pub use plugin::NetworkPlugin;
 pub use permissions::narrowed;
 pub(crate) use permissions::needed_by;
 
-use crate::cluster::Cluster;
+use windlass_cluster::Cluster;
 
 /// The name of both network objects.
 const CLUSTER: &str = "cluster";

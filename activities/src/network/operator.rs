@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use windlass_cluster::views::{
+    ClusterNetwork, ClusterOperator, Condition, Conditions as _, MachineConfigPool, NetworkOperator, View as _,
+};
+use windlass_cluster::{Cluster, Patch, Query, view};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::egress::EgressObjects;
 use super::settings::{Features, OvnSettings};
 use super::{CLUSTER, NetworkPlugin};
-use crate::cluster::{Cluster, Patch, Query};
-use crate::requests::{ASSUMED, patch_line};
-use crate::views::{
-    ClusterNetwork, ClusterOperator, Condition, Conditions as _, MachineConfigPool, NetworkOperator, View as _, view,
-};
+use crate::text::requests::{ASSUMED, patch_line};
 
 /// How soon the network is looked at again.
 const PAUSE: Duration = Duration::from_secs(3);

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use windlass_cluster::shell::quote;
+use windlass_cluster::views::{HostInterface, NodeNetworkPolicy, NodeNetworkState, View as _};
+use windlass_cluster::{Cluster, view};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::cluster::Cluster;
-use crate::requests::ASSUMED;
-use crate::shell::quote;
-use crate::views::{HostInterface, NodeNetworkPolicy, NodeNetworkState, View as _, view};
+use crate::text::requests::ASSUMED;
 
 /// A policy that has to go before hosts are prepared.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{MachineConfig, NetworkOperator, Node, View as _};
+use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{CLUSTER, NetworkPlugin};
-use crate::cluster::{Cluster, Query};
-use crate::requests::ASSUMED;
-use crate::views::{MachineConfig, NetworkOperator, Node, View as _};
+use crate::text::requests::ASSUMED;
 
 /// The unit that makes the host's bridges before the kubelet starts.
 const UNIT: &str = "ovs-configuration.service";

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use windlass_cluster::views::{Condition, Conditions as _, Namespace, NetworkOperator, Status, View as _};
+use windlass_cluster::{Cluster, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{CLUSTER, NetworkPlugin};
-use crate::cluster::{Cluster, Patch};
-use crate::requests::{ASSUMED, patch_line};
-use crate::views::{Condition, Conditions as _, Namespace, NetworkOperator, Status, View as _};
+use crate::text::requests::{ASSUMED, patch_line};
 
 const PAUSE: Duration = Duration::from_secs(3);
 

@@ -5,12 +5,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{Pod, View as _};
+use windlass_cluster::{Cluster, NodeName, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::cluster::{Cluster, Query};
-use crate::ids::NodeName;
-use crate::requests::ASSUMED;
-use crate::views::{Pod, View as _};
+use crate::text::requests::ASSUMED;
 
 /// All pods are listed, page by page; those of a node start within a few minutes.
 const PAUSE: Duration = Duration::from_secs(60);

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use windlass_cluster::views::{ClusterNetwork, DaemonSet, View as _};
+use windlass_cluster::{Cluster, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe};
 
 use super::settings::ClusterRange;
 use super::{CLUSTER, NetworkPlugin};
-use crate::cluster::{Cluster, Patch};
-use crate::requests::{ASSUMED, patch_line};
-use crate::views::{ClusterNetwork, DaemonSet, View as _};
+use crate::text::requests::{ASSUMED, patch_line};
 
 /// Switches the cluster to another plugin: from here on pods reach each other only where both nodes have rebooted.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

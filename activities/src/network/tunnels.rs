@@ -6,13 +6,13 @@ use std::net::IpAddr;
 use futures::{FutureExt as _, StreamExt as _};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
+use windlass_cluster::openstack::{Cloud, GroupRule, Port, SecurityGroup};
+use windlass_cluster::views::Node;
+use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::reboot::Boot;
 use super::settings::GENEVE_PORT;
-use crate::cluster::{Cluster, Query};
-use crate::openstack::{Cloud, GroupRule, Port, SecurityGroup};
-use crate::views::Node;
 
 /// A cloud's services answer a few dozen requests a second.
 const AT_ONCE: usize = 8;

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::fs;
+use windlass_cluster::Cluster;
+use windlass_cluster::exec::{Exec, Purpose};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::look::look;
 use super::{Database, OvnNamespace, Raft, Server, Standing};
-use crate::cluster::Cluster;
-use crate::exec::{Exec, Purpose};
 use crate::ovn::central::CONTAINER;
 use copy::Copy;
 
@@ -63,7 +63,7 @@ impl Activity for BackUpDatabase {
             path: self.folder.clone(),
             bytes: 0,
             sha256: String::new(),
-            evidence: crate::requests::ASSUMED.to_owned(),
+            evidence: crate::text::requests::ASSUMED.to_owned(),
         })
     }
 

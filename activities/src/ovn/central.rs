@@ -11,13 +11,13 @@ pub use rollout::{AwaitCentralRollout, RolledOut};
 use std::net::IpAddr;
 use std::time::Duration;
 
+use windlass_cluster::Cluster;
+use windlass_cluster::views::Deployment;
 use windlass_engine::{ActivityContext, ActivityError};
 
 use super::look::{Look, look};
 use super::template::Told;
 use super::{Act, Central, Database, OvnNamespace, allow};
-use crate::cluster::Cluster;
-use crate::views::Deployment;
 
 /// The Deployment, and the label `app` of its pods.
 pub(super) const NAME: &str = "ovn-central";

@@ -4,13 +4,12 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+use windlass_cluster::{Cluster, NodeName};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::directory::DatabaseDirectory;
 use super::look::{LOOKS, PAUSE, look};
 use super::{Central, Database, Installation, OvnNamespace};
-use crate::cluster::Cluster;
-use crate::ids::NodeName;
 
 mod judge;
 mod version;

@@ -8,14 +8,14 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use windlass_cluster::views::{DaemonSet, Deployment, PodTemplate, View as _};
+use windlass_cluster::{Cluster, Patch, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::OvnNamespace;
 use super::placement::required_label;
 use super::template::{Told, change_in_words};
-use crate::cluster::{Cluster, Patch, Query};
-use crate::machine_health::changed_meanwhile;
-use crate::views::{DaemonSet, Deployment, PodTemplate, View as _};
+use crate::update::machine_health::changed_meanwhile;
 
 pub use pods::{ListStalePods, OvsPod, RestartOvsPod};
 pub use rollout::{AwaitClient, ClientRolledOut};

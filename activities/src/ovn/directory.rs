@@ -15,9 +15,9 @@ pub use sweep::{HostPodsSwept, SweepHostPods};
 
 use kube::Resource as _;
 use serde::{Deserialize, Serialize};
+use windlass_cluster::views::Pod;
 
 use self::host::Place;
-use crate::views::Pod;
 
 /// How a node's disk is reached.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

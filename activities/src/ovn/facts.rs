@@ -5,9 +5,9 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+use windlass_cluster::NodeName;
 
 use super::Database;
-use crate::ids::NodeName;
 
 /// ovn-central as one look shows it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -4,13 +4,13 @@ use std::fmt;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{Deployment, View as _};
+use windlass_cluster::{Cluster, Query};
 use windlass_engine::ActivityError;
 
 use super::directory::DatabaseDirectory;
 use super::look::CENTRAL;
 use super::{NAMESPACE, Placement, list};
-use crate::cluster::{Cluster, Query};
-use crate::views::{Deployment, View as _};
 
 /// The namespace of Kube-OVN.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

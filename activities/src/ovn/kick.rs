@@ -8,16 +8,16 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+use windlass_cluster::exec::Purpose;
+use windlass_cluster::views::Node;
+use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind, Probe};
 
 use super::guard::{self, Act, counts};
 use super::look::{LOOKS, PAUSE, deployment, exec, look_at};
 use super::placement::{self, Placement};
 use super::{Database, OvnNamespace, Raft, Server, TroubleKind};
-use crate::cluster::{Cluster, Query};
-use crate::exec::Purpose;
-use crate::requests::ASSUMED;
-use crate::views::Node;
+use crate::text::requests::ASSUMED;
 
 mod judge;
 mod reply;

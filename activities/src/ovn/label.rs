@@ -4,12 +4,11 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use windlass_cluster::views::{Node, View as _};
+use windlass_cluster::{Cluster, NodeName, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::cluster::{Cluster, Patch};
-use crate::ids::NodeName;
-use crate::requests::patch_line;
-use crate::views::{Node, View as _};
+use crate::text::requests::patch_line;
 
 /// A label of Kube-OVN's by which ovn-central selects its nodes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -132,10 +131,10 @@ impl LabelNode {
 #[cfg(test)]
 mod tests {
     use http::Method;
+    use windlass_cluster::testing::{Fault, NODES, Server, attempt};
     use windlass_engine::FailureKind;
 
     use super::*;
-    use crate::testing::{Fault, NODES, Server, attempt};
 
     /// Seen to fail with: the patch sent without a look.
     #[tokio::test(start_paused = true)]

@@ -7,17 +7,15 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use uuid::Uuid;
+use windlass_cluster::exec::{Ended, Exec, Purpose};
+use windlass_cluster::views::{Conditions as _, Deployment, Node, Pod, PodSpec, Status, View as _};
+use windlass_cluster::{CallError, Cluster, NodeName, Query};
 use windlass_engine::ActivityError;
 
 use super::placement::{check_readable, selects};
 use super::raft::{Answer, Said};
 use super::status::RaftStatus;
 use super::{Central, CentralNode, CentralPod, Database, OvnNamespace, Raft};
-use crate::cluster::{Cluster, Query};
-use crate::error::CallError;
-use crate::exec::{Ended, Exec, Purpose};
-use crate::ids::NodeName;
-use crate::views::{Conditions as _, Deployment, Node, Pod, PodSpec, Status, View as _};
 
 /// The Deployment, its container, and the label of its pods.
 pub(super) const CENTRAL: &str = "ovn-central";

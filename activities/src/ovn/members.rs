@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+use windlass_cluster::Cluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind, Timestamp};
 
 use super::guard::counts;
 use super::look::{PAUSE, look_at};
 use super::{Database, OvnNamespace, Raft, Trouble, TroubleKind};
-use crate::cluster::Cluster;
 
 /// A server that is taken in is sent the whole database first, and the election after a change takes seconds.
 const LIMIT: Duration = Duration::from_secs(10 * 60);
@@ -57,7 +57,7 @@ impl Activity for AwaitMembers {
     }
 
     fn assumed(&self) -> Option<MembersAgree> {
-        Some(MembersAgree { evidence: crate::requests::ASSUMED.to_owned() })
+        Some(MembersAgree { evidence: crate::text::requests::ASSUMED.to_owned() })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MembersAgree, ActivityError> {

@@ -40,7 +40,7 @@ pub use status::{Change, Connection, Election, Membership, Phase, RaftStatus, Ro
 
 pub(crate) use permissions::needed_by;
 
-use crate::cluster::Cluster;
+use windlass_cluster::Cluster;
 
 /// The default namespace of Kube-OVN.
 pub const NAMESPACE: &str = "kube-system";
@@ -48,11 +48,6 @@ pub const NAMESPACE: &str = "kube-system";
 /// Defaults are left out of inputs, so that runs recorded before a field existed replay.
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
-}
-
-/// A hash in hexadecimal digits.
-pub(crate) fn hex(digest: &ring::digest::Digest) -> String {
-    digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
 }
 
 /// Registers the activities of this family, to work on `cluster`.

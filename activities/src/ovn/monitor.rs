@@ -3,15 +3,15 @@
 use kube::Resource as _;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use windlass_cluster::views::{Deployment, Node, Pod, View as _};
+use windlass_cluster::{Cluster, Patch, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::OvnNamespace;
 use super::label::NodeLabel;
 use super::placement::{planned_switch, selects, switch_patch};
-use crate::cluster::{Cluster, Patch, Query};
-use crate::machine_health::changed_meanwhile;
-use crate::requests::patch_line;
-use crate::views::{Deployment, Node, Pod, View as _};
+use crate::text::requests::patch_line;
+use crate::update::machine_health::changed_meanwhile;
 
 const MONITOR: &str = "kube-ovn-monitor";
 

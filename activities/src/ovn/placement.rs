@@ -6,10 +6,10 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use windlass_cluster::views::{Affinity, Node, NodeSelectorTerm, PodSpec, Requirement, Taint, View as _};
 use windlass_engine::ActivityError;
 
 use super::label::NodeLabel;
-use crate::views::{Affinity, Node, NodeSelectorTerm, PodSpec, Requirement, Taint, View as _};
 
 /// Labels that say where the image can run, not which nodes are members.
 const PLATFORM: [&str; 2] = ["kubernetes.io/os", "kubernetes.io/arch"];

@@ -1,6 +1,6 @@
 //! How far a rollout is: the status of a workload as `kubectl rollout status` judges it, and what its pods say themselves.
 
-use crate::views::{Condition, ContainerStatus, DaemonSet, Deployment, Pod, Status, View as _};
+use windlass_cluster::views::{Condition, ContainerStatus, DaemonSet, Deployment, Pod, Status, View as _};
 
 /// How far a rollout is.
 #[derive(Clone, PartialEq, Eq, Debug)]

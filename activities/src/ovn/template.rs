@@ -3,8 +3,7 @@
 use std::net::IpAddr;
 
 use serde_json::{Value, json};
-
-use crate::views::PodSpec;
+use windlass_cluster::views::PodSpec;
 
 /// A variable of a container that lists addresses.
 #[derive(Clone, PartialEq, Eq, Debug)]

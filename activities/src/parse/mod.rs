@@ -7,7 +7,6 @@ mod duration;
 mod node_name;
 mod release;
 mod scan;
-mod text;
 mod time;
 mod yaml;
 
@@ -17,6 +16,5 @@ pub use duration::duration;
 pub use node_name::{find_node, in_natural_order};
 pub use release::{minor, version};
 pub(crate) use scan::{after_word, word};
-pub use text::{NotText, decode};
 pub(crate) use time::{time_ahead, weekday_ahead};
 pub(crate) use yaml::{number, one_or_many, read_yaml};

@@ -1,6 +1,6 @@
 //! Names of nodes, as people type them and as they sort them.
 
-use crate::spelling::close_to;
+use crate::text::spelling::close_to;
 
 /// More names than this are counted, not read.
 const NAMED: usize = 8;

@@ -2,7 +2,7 @@
 
 use semver::Version;
 
-use crate::release::Minor;
+use crate::update::release::Minor;
 
 /// Reads a minor release; a whole version stands for its minor: `4.18`, `v4.18`, `4.18.x`, `4.18.5`.
 pub fn minor(text: &str) -> Result<Minor, String> {

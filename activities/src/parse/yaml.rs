@@ -8,7 +8,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{DeserializeOwned, Deserializer, Error as _, IntoDeserializer, MapAccess, SeqAccess, Visitor};
 use serde_saphyr::{Error, Options};
 
-use crate::spelling::close_to;
+use crate::text::spelling::close_to;
 
 /// Reads a YAML file. The error names the line, the field, and what to write instead behind the last semicolon.
 pub(crate) fn read_yaml<T: DeserializeOwned>(text: &str) -> Result<T, String> {

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{Check, CheckVerdict, Facts, Preflight, judge};
-use crate::spelling::close_to;
+use crate::text::spelling::close_to;
 
 /// A check that a person accepts although it blocks.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -70,7 +70,7 @@ impl fmt::Display for NotAcceptable {
 /// The ids of the checks that a person names by id or by number; a number may stand for two.
 pub fn acceptable(name: &str) -> Result<Vec<String>, NotAcceptable> {
     // The catalogue has the ids in its functions, and these say them of a cluster without anything, too.
-    let all = judge(&Facts::default(), &Preflight::new(crate::release::Minor::new(4, 18), 0)).checks;
+    let all = judge(&Facts::default(), &Preflight::new(crate::update::release::Minor::new(4, 18), 0)).checks;
     let is_it = |check: &&Check| check.id == name || check.number.eq_ignore_ascii_case(name);
     let named: Vec<String> = all.iter().filter(is_it).map(|check| check.id.clone()).collect();
     if named.is_empty() {

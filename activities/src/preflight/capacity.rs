@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use windlass_cluster::views::View as _;
+
 use super::{Check, Facts, Findings, Preflight, named};
 use crate::drain::{BlockCause, Lack, homeless, predict};
-use crate::views::View as _;
 
 /// While as many nodes of a pool are away as may be at once, the largest of them, their pods find room on the others.
 pub(super) fn capacity(facts: &Facts, _: &Preflight) -> Check {

@@ -22,14 +22,13 @@ use report::Findings;
 pub use report::{Check, CheckVerdict, PreflightReport};
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::{Cluster, PoolName};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use crate::cluster::Cluster;
 use crate::drain::predict;
-use crate::health::PrometheusProbe;
-use crate::ids::PoolName;
-use crate::plural::count;
-use crate::release::{Minor, Release};
+use crate::text::plural::count;
+use crate::update::health::PrometheusProbe;
+use crate::update::release::{Minor, Release};
 
 /// Reads the state of a cluster and judges whether an EUS-to-EUS update may begin.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -1,10 +1,10 @@
 //! Checks of the nodes.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
+use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, SigningRequest, View};
 
 use super::{Check, Facts, Findings, Preflight, count};
 use crate::condition::{configuring, not_ready};
-use crate::views::{Conditions as _, MachineConfigPool, Node, SigningRequest, View};
 
 /// Every node is ready, without pressure, and settled on its configuration; none is in two custom pools (F12), none has
 /// a kubelet too old for where the control plane goes (F27), none is updated by hand (F10).

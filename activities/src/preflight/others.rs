@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use windlass_cluster::FIELD_MANAGER;
+use windlass_cluster::lease::Standing;
+use windlass_cluster::views::{ClusterVersion, MachineConfigPool, MachineHealthCheck, View};
 use windlass_engine::Timestamp;
 
 use super::{Check, Facts, Findings, Preflight};
-use crate::cluster::FIELD_MANAGER;
-use crate::lease::Standing;
-use crate::release::Minor;
-use crate::views::{ClusterVersion, MachineConfigPool, MachineHealthCheck, View};
+use crate::update::release::Minor;
 
 /// The login may do everything that the run will do: asked for each permission, before the first of them is needed.
 pub(super) fn access(facts: &Facts, _: &Preflight) -> Check {

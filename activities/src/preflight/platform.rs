@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use windlass_cluster::views::{Conditions as _, HistoryState, Status};
+
 use super::{Check, Facts, Findings, Preflight};
-use crate::admin_ack::open_gates;
 use crate::condition::operator_troubles;
-use crate::release::Minor;
-use crate::views::{Conditions as _, HistoryState, Status};
+use crate::update::admin_ack::open_gates;
+use crate::update::release::Minor;
 
 /// Windows, deadlines and certificates are reckoned with our clock and the cluster's; more than this needs looking at.
 const SKEW_LIMIT: Duration = Duration::from_secs(60);

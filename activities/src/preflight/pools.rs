@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
+use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, View};
 use windlass_engine::Timestamp;
 
 use super::{Check, Facts, Findings, Preflight, count, named};
 use crate::condition::pool_troubles;
-use crate::deadline::synced;
-use crate::machine_health::{described, is_ours};
-use crate::node_health::{NodeHealthCheckState, version_among};
-use crate::release::Minor;
-use crate::views::{Conditions as _, MachineConfigPool, Node, Status, View};
+use crate::update::deadline::synced;
+use crate::update::machine_health::{described, is_ours};
+use crate::update::node_health::{NodeHealthCheckState, version_among};
+use crate::update::release::Minor;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// Certificates must outlast the pause by this much: rotation itself rolls nodes.

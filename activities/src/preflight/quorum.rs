@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use windlass_cluster::views::{Node, Status, View};
+
 use super::{Check, Facts, Findings, Look, Preflight, count};
-use crate::views::{Node, Status, View};
 
 /// Losing one of three members leaves two, which is enough; losing one of two does not.
 const VOTERS: usize = 3;

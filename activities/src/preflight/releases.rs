@@ -5,11 +5,11 @@ use std::borrow::Cow;
 use semver::Version;
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use windlass_cluster::views::{ConditionalUpdate, Conditions as _, InstalledOperator, Status, View as _};
 
 use super::{Check, Facts, Findings, Preflight};
-use crate::credentials::{CredentialsMode, CredentialsState, minor_in};
-use crate::release::Minor;
-use crate::views::{ConditionalUpdate, Conditions as _, InstalledOperator, Status, View as _};
+use crate::update::credentials::{CredentialsMode, CredentialsState, minor_in};
+use crate::update::release::Minor;
 
 /// The cluster knows the way: updates could be retrieved and a channel leads to the target (F21). While an operator objects
 /// to a minor release, a hop under way can't be turned to another release on clusters without OCPBUGS-42880 (F24), so
@@ -211,7 +211,7 @@ pub(super) fn images(facts: &Facts, plan: &Preflight) -> Check {
         if let Some(pressure) = node.holds("DiskPressure") {
             found.block([format!("node {} has disk pressure: {}", node.name(), pressure.explanation())]);
         }
-        let disk = node.status.allocatable.get("ephemeral-storage").and_then(crate::views::Quantity::milli);
+        let disk = node.status.allocatable.get("ephemeral-storage").and_then(windlass_cluster::views::Quantity::milli);
         if let Some(bytes) = disk.map(|milli| milli / 1000).filter(|bytes| *bytes < DISK_GIBIBYTES << 30) {
             found.warn([format!("node {} has only {} GiB of disk for images and pods", node.name(), bytes >> 30)]);
         }

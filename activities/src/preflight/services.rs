@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use windlass_cluster::views::{LabelSelector, Pod, Service, View as _};
+
 use super::{Check, Facts, Findings, Preflight, count};
-use crate::views::{LabelSelector, Pod, Service, View as _};
 
 /// Namespaces of the platform; its own webhooks come back by themselves.
 const PLATFORM: &str = "openshift-";

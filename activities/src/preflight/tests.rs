@@ -1,10 +1,10 @@
 use std::sync::Arc;
 
 use serde_json::json;
+use windlass_cluster::testing::fixtures::{at, healthy};
+use windlass_cluster::views::{Status, TlsSecret};
 
 use super::*;
-use crate::condition::fixtures::{at, healthy};
-use crate::views::{Status, TlsSecret};
 
 mod catalogue;
 mod catalogue_rest;
@@ -33,7 +33,7 @@ fn signer(ends: &str) -> TlsSecret {
     .unwrap()
 }
 
-fn budget(name: &str, allowed: i32, healthy: i32, desired: i32, expected: i32) -> crate::views::Budget {
+fn budget(name: &str, allowed: i32, healthy: i32, desired: i32, expected: i32) -> windlass_cluster::views::Budget {
     serde_json::from_value(json!({
         "metadata": {"name": name, "namespace": "shop"},
         "spec": {"selector": {"matchLabels": {"app": "cart"}}},
@@ -76,7 +76,7 @@ fn what_nothing_tells_is_not_checked_and_never_passes() {
 fn each_fact_has_its_check() {
     check(|facts| facts.version.status.conditions[1].status = Status::True, &["block version: Progressing: no reason given"]);
     check(
-        |facts| facts.version.status.history[0].state = crate::views::HistoryState::Partial,
+        |facts| facts.version.status.history[0].state = windlass_cluster::views::HistoryState::Partial,
         &["block version: the update to 4.16.20 is not finished"],
     );
     check(
@@ -121,9 +121,9 @@ fn each_fact_has_its_check() {
 fn what_the_run_asks_for_only_warns() {
     let objection = |reason: &'static str| {
         move |facts: &mut Facts| {
-            facts.version.status.conditions.push(crate::views::Condition {
+            facts.version.status.conditions.push(windlass_cluster::views::Condition {
                 reason: reason.to_owned(),
-                ..crate::condition::fixtures::condition("Upgradeable", Status::False, "think first")
+                ..windlass_cluster::testing::fixtures::condition("Upgradeable", Status::False, "think first")
             });
         }
     };
@@ -220,7 +220,7 @@ fn an_api_is_named_if_it_goes_away_within_the_two_hops_and_is_used() {
             "status": {"removedInRelease": release, "requestCount": count,
                 "last24h": [{"byNode": [{"byUser": [{"username": "ci-robot"}]}]}]}
         }));
-        let api: crate::views::ApiRequestCount = api.unwrap();
+        let api: windlass_cluster::views::ApiRequestCount = api.unwrap();
         move |facts: &mut Facts| facts.request_counts = vec![api]
     };
     let named = |minor: u64| {

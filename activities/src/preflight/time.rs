@@ -5,7 +5,7 @@ use std::time::Duration;
 use windlass_engine::Timestamp;
 
 use super::{Check, Facts, Findings, Preflight};
-use crate::estimate::span;
+use crate::update::estimate::span;
 
 /// What breaks after a change mostly breaks within a day.
 const FREEZE: Duration = Duration::from_secs(24 * 3600);

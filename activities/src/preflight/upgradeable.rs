@@ -1,10 +1,11 @@
 //! Whether the cluster lets the plan leave its minor release. Its condition `Upgradeable` is a sum, whose reason changes with the
 //! number of objections and with the release; so each objection is judged on its own.
 
+use windlass_cluster::views::{ClusterOperator, Condition, Conditions as _, Status, View as _};
+
 use super::{Check, Facts, Findings, Preflight};
-use crate::admin_ack::open_gates;
-use crate::credentials::OPERATOR as CREDENTIALS;
-use crate::views::{ClusterOperator, Condition, Conditions as _, Status, View as _};
+use crate::update::admin_ack::open_gates;
+use crate::update::credentials::OPERATOR as CREDENTIALS;
 
 /// Objections that the run deals with: a person acknowledges, and credentials that are kept by hand are prepared.
 const IN_THE_RUN: [&str; 2] = ["AdminAckRequired", UNPREPARED];

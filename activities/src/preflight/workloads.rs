@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use windlass_cluster::views::{Budget, View as _};
+
 use super::{Check, Facts, Findings, Preflight, count};
 use crate::drain::{Allowance, Budgets};
-use crate::release::Minor;
-use crate::views::{Budget, View as _};
+use crate::update::release::Minor;
 
 /// How many users of one API are named.
 const NAMED_USERS: usize = 4;

@@ -6,9 +6,8 @@ use futures::future::try_join_all;
 use http::{Request, header};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use windlass_cluster::{Call, CallError, Cluster};
 
-use crate::cluster::Cluster;
-use crate::error::{Call, CallError};
 use crate::rbac::Permission;
 
 const GROUP: &str = "authorization.k8s.io";
@@ -47,11 +46,11 @@ struct Status {
 #[serde(rename_all = "camelCase", default)]
 struct Rule {
     verbs: Vec<String>,
-    #[serde(deserialize_with = "crate::views::nullable")]
+    #[serde(deserialize_with = "windlass_cluster::views::nullable")]
     api_groups: Vec<String>,
-    #[serde(deserialize_with = "crate::views::nullable")]
+    #[serde(deserialize_with = "windlass_cluster::views::nullable")]
     resources: Vec<String>,
-    #[serde(deserialize_with = "crate::views::nullable")]
+    #[serde(deserialize_with = "windlass_cluster::views::nullable")]
     resource_names: Vec<String>,
 }
 

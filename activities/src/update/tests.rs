@@ -1,151 +1,231 @@
-use super::*;
-use crate::condition::fixtures::{at, healthy, release, updated_to, version};
-use crate::views::{DesiredUpdate, Status};
+//! Every activity that writes, with its reply lost before and after the effect: never twice, never silently.
 
-fn request(snapshot: &Snapshot) -> RequestUpdate {
-    RequestUpdate { release: release("4.17.9"), seen: UpdateState::of(snapshot.version().unwrap()), accepted_risks: Vec::new() }
+use http::Method;
+use serde_json::{Value, json};
+use windlass_cluster::Cluster;
+use windlass_cluster::testing::{Fault, POOLS, Server, VERSIONS, attempt, run};
+use windlass_cluster::views::{ConfigMap, MachineHealthCheck, NodeHealthCheck};
+use windlass_engine::{Activity, FailureKind, Probe};
+
+use crate::testing::release;
+use crate::update::admin_ack::{AcknowledgeGate, Gate, GateAcknowledged};
+use crate::update::channel::SetChannel;
+use crate::update::control_plane::{RequestUpdate, UpdateState};
+use crate::update::machine_health::{HealthCheckResumed, PauseHealthCheck, ResumeHealthCheck};
+use crate::update::node_health::{NodeHealthCheckPaused, PauseNodeHealthCheck, ResumeNodeHealthCheck};
+use crate::update::pool::{PausePool, PoolReturned, ReleasePool, ReturnPool};
+
+const CHECKS: &str = "/apis/machine.openshift.io/v1beta1/namespaces/openshift-machine-api/machinehealthchecks";
+const ACKS: &str = "/api/v1/namespaces/openshift-config/configmaps";
+
+fn server() -> Server {
+    let server = Server::healthy();
+    for name in ["workers", "machine-api-termination-handler"] {
+        let check = json!({"metadata": {"name": name, "namespace": "openshift-machine-api"}, "spec": {}});
+        server.put(&serde_json::from_value::<MachineHealthCheck>(check).unwrap());
+    }
+    let gates =
+        json!({"metadata": {"name": "admin-gates", "namespace": "openshift-config-managed"}, "data": {"ack-4.16-x": "Check."}});
+    server.put(&serde_json::from_value::<ConfigMap>(gates).unwrap());
+    server
 }
 
-fn asked_for(text: &str) -> DesiredUpdate {
-    DesiredUpdate { version: text.to_owned(), image: release(text).image, ..Default::default() }
+fn gate() -> AcknowledgeGate {
+    AcknowledgeGate { gate: Gate { key: "ack-4.16-x".to_owned(), text: "Check.".to_owned() } }
 }
 
-#[test]
-fn a_request_is_recognised_wherever_it_got_to() {
-    let check = |edit: &dyn Fn(&mut Snapshot), expect: &dyn Fn(&Standing) -> bool| {
-        let mut snapshot = healthy();
-        let request = request(&snapshot);
-        edit(&mut snapshot);
-        let standing = request.standing(snapshot.version().unwrap());
-        assert!(expect(&standing), "{standing:?}");
+fn request(server: &Server) -> RequestUpdate {
+    let version = serde_json::from_value(server.read(VERSIONS, "version")).unwrap();
+    RequestUpdate { release: release("4.17.9"), seen: UpdateState::of(&version), accepted_risks: Vec::new() }
+}
+
+/// Runs an activity whose goal may simply be stated again, with its first write failing, until it ends well.
+async fn declared<A: Activity<World = Cluster>>(activity: A, server: &Server, fault: Fault) -> A::Output {
+    let cluster = server.cluster().await;
+    server.fail_next(&Method::PATCH, fault);
+    let (cx, _) = attempt(&cluster);
+    let error = activity.clone().run(cx.clone()).await.err().unwrap();
+    assert_eq!(error.kind, FailureKind::Unknown, "{error}");
+    activity.run(cx).await.unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stated_goal_is_reached_once_whatever_reply_is_lost() {
+    for (fault, writes) in [(Fault::ResetBefore, 1), (Fault::ResetAfter, 1), (Fault::Code(504), 1)] {
+        let check = |server: &Server| assert_eq!(server.writes().len(), writes, "{fault:?}: {:?}", server.writes());
+
+        let pausing = server();
+        declared(PausePool { pool: "worker".into(), even_required: false }, &pausing, fault).await;
+        assert_eq!(pausing.read(POOLS, "worker")["spec"]["paused"], true);
+        check(&pausing);
+
+        let channel = server();
+        let set = declared(SetChannel { channel: "eus-4.18".into() }, &channel, fault).await;
+        assert_eq!(channel.read(VERSIONS, "version")["spec"]["channel"], "eus-4.18");
+        assert_eq!(set.channel, "eus-4.18".into());
+        check(&channel);
+
+        let health = server();
+        let paused = declared(PauseHealthCheck { name: "workers".into(), left_by: None }, &health, fault).await;
+        assert!(paused.ours);
+        check(&health);
+        let resumed = declared(ResumeHealthCheck { name: "workers".into() }, &health, fault).await;
+        assert!(matches!(resumed, HealthCheckResumed::Resumed | HealthCheckResumed::AlreadyActive));
+        assert_eq!(health.read(CHECKS, "workers")["metadata"]["annotations"], json!({}));
+
+        let acks = server();
+        let there = json!({"metadata": {"name": "admin-acks", "namespace": "openshift-config"}, "data": {}});
+        acks.put(&serde_json::from_value::<ConfigMap>(there).unwrap());
+        declared(gate(), &acks, fault).await;
+        assert_eq!(acks.read(ACKS, "admin-acks")["data"], json!({"ack-4.16-x": "true"}));
+        check(&acks);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_goal_that_is_reached_already_writes_nothing() {
+    let server = server();
+    let cluster = server.cluster().await;
+    let (cx, _) = attempt(&cluster);
+    PausePool { pool: "worker".into(), even_required: false }.run(cx.clone()).await.unwrap();
+    let again = PausePool { pool: "worker".into(), even_required: false }.run(cx.clone()).await.unwrap();
+    assert!(again.already);
+    let acknowledged = gate().run(cx.clone()).await.unwrap();
+    assert_eq!(acknowledged, GateAcknowledged { key: "ack-4.16-x".to_owned(), already: false });
+    assert!(gate().run(cx.clone()).await.unwrap().already);
+    let returned = ReturnPool { pool: "worker".into() }.run(cx.clone()).await.unwrap();
+    assert_eq!(returned, PoolReturned::Returned);
+    assert_eq!(ReturnPool { pool: "worker".into() }.run(cx.clone()).await.unwrap(), PoolReturned::AlreadyReturned);
+    let expect = [
+        format!("PATCH {POOLS}/worker"),
+        format!("PATCH {ACKS}/admin-acks"),
+        format!("POST {ACKS}"),
+        format!("PATCH {POOLS}/worker"),
+    ];
+    assert_eq!(server.writes(), expect);
+    let error = PausePool { pool: "master".into(), even_required: false }.run(cx).await.unwrap_err();
+    assert_eq!(error.code, "not-pausable");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_update_in_doubt_is_found_by_its_probe() {
+    let check = async |fault: Option<Fault>, meddle: &dyn Fn(&Server), expect: &str| {
+        let server = server();
+        let cluster = server.cluster().await;
+        let request = request(&server);
+        if let Some(fault) = fault {
+            server.fail_next(&Method::PATCH, fault);
+        }
+        let (cx, _) = attempt(&cluster);
+        let outcome = request.clone().run(cx.clone()).await;
+        assert_eq!(outcome.is_err(), fault.is_some());
+        meddle(&server);
+        let shown = match request.probe(cx).await.unwrap() {
+            Probe::Happened { evidence, .. } => format!("happened: {evidence}"),
+            Probe::DidNotHappen(seen) => format!("did not happen: {seen}"),
+            Probe::CannotTell(seen) => format!("cannot tell: {seen}"),
+        };
+        assert_eq!(shown, expect);
     };
-    let ours = |standing: &Standing| matches!(standing, Standing::Ours(_));
-    let untouched = |standing: &Standing| matches!(standing, Standing::Untouched(_));
-    let foreign = |standing: &Standing| matches!(standing, Standing::Foreign(_));
-    check(&|_| {}, &untouched);
-    check(&|snapshot| version(snapshot, |version| version.spec.desired_update = Some(asked_for("4.17.9"))), &ours);
-    check(&|snapshot| version(snapshot, |version| version.spec.desired_update = Some(asked_for("4.17.10"))), &foreign);
-    check(&|snapshot| version(snapshot, |version| version.status.desired.image = release("4.17.9").image), &ours);
-    // Completed, and somebody else asked for a later one since: it still happened.
+    let happened = "happened: spec.desiredUpdate names registry.example.com/release@sha256:4.17.9";
+    check(None, &|_| {}, happened).await;
+    check(Some(Fault::ResetAfter), &|_| {}, happened).await;
+    check(Some(Fault::ResetBefore), &|_| {}, "did not happen: spec.desiredUpdate names nothing as before").await;
+    check(Some(Fault::Silence), &|_| {}, "did not happen: spec.desiredUpdate names nothing as before").await;
+    let meddle = |server: &Server| {
+        let other = json!({"version": "4.17.10", "image": "other"});
+        server.edit(VERSIONS, "version", |version| version["spec"]["desiredUpdate"] = other);
+    };
     check(
-        &|snapshot| {
-            updated_to(snapshot, &release("4.17.9"));
-            version(snapshot, |version| version.spec.desired_update = Some(asked_for("4.17.10")));
-        },
-        &ours,
-    );
-    // A change of something else in the wish is not a change of the update.
-    check(&|snapshot| version(snapshot, |version| version.metadata.generation = Some(8)), &untouched);
+        Some(Fault::ResetBefore),
+        &meddle,
+        "cannot tell: someone else changed the requested update: spec.desiredUpdate was nothing, now it is 4.17.10 other; \
+         find out who, then plan again",
+    )
+    .await;
 }
 
-#[test]
-fn an_older_entry_of_the_history_with_the_same_image_is_an_older_update() {
-    let mut snapshot = healthy();
-    version(&mut snapshot, |version| {
-        let mut older = version.status.history[0].clone();
-        older.image = release("4.17.9").image;
-        version.status.history.push(older);
+#[tokio::test(start_paused = true)]
+async fn an_update_is_not_asked_for_over_somebody_elses_change() {
+    let server = server();
+    let cluster = server.cluster().await;
+    let request = request(&server);
+    let (cx, _) = attempt(&cluster);
+    // The change comes between our look and our act: the patch's own test finds it.
+    server.edit(VERSIONS, "version", |version| version["metadata"]["generation"] = json!(4));
+    let stale: Value = json!([{"op": "test", "path": "/metadata/generation", "value": 3}]);
+    let error =
+        cluster.patch::<windlass_cluster::views::ClusterVersion>(None, "version", &windlass_cluster::Patch::Json(stale)).await;
+    assert!(error.unwrap_err().is_precondition());
+    // The next attempt looks again and finds its own wish still free.
+    request.clone().run(cx.clone()).await.unwrap();
+    assert_eq!(server.read(VERSIONS, "version")["spec"]["desiredUpdate"]["version"], "4.17.9");
+    // A repeat is a look, no write.
+    let writes = server.writes().len();
+    request.run(cx).await.unwrap();
+    assert_eq!(server.writes().len(), writes);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_release_in_doubt_is_found_by_its_probe() {
+    let check = async |fault: Fault, expect: Option<bool>| {
+        let server = server();
+        server.edit(POOLS, "worker", |pool| pool["spec"]["paused"] = json!(true));
+        let cluster = server.cluster().await;
+        let (cx, _) = attempt(&cluster);
+        server.fail_next(&Method::PATCH, fault);
+        let release = ReleasePool { pool: "worker".into(), was: "rendered-worker-r0".into() };
+        assert!(release.clone().run(cx.clone()).await.is_err());
+        let found = match release.probe(cx).await.unwrap() {
+            Probe::Happened { .. } => Some(true),
+            Probe::DidNotHappen(_) => Some(false),
+            Probe::CannotTell(_) => None,
+        };
+        assert_eq!(found, expect);
+    };
+    check(Fault::ResetBefore, Some(false)).await;
+    check(Fault::ResetAfter, Some(true)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pause_of_somebody_else_is_neither_taken_nor_given_back() {
+    let server = server();
+    server.edit(CHECKS, "workers", |check| {
+        check["metadata"]["annotations"] = json!({"cluster.x-k8s.io/paused": ""});
     });
-    let request = request(&snapshot);
-    assert!(matches!(request.standing(snapshot.version().unwrap()), Standing::Untouched(_)));
+    let cluster = server.cluster().await;
+    let (cx, _) = attempt(&cluster);
+    assert!(!PauseHealthCheck { name: "workers".into(), left_by: None }.run(cx.clone()).await.unwrap().ours);
+    let left = ResumeHealthCheck { name: "workers".into() }.run(cx).await.unwrap();
+    assert_eq!(left, HealthCheckResumed::PausedByOther { paused_by: String::new() });
+    assert!(server.writes().is_empty());
 }
 
-#[test]
-fn the_request_is_the_smallest_patch_with_the_wish_that_was_read_as_precondition() {
-    let mut snapshot = healthy();
-    let check = |snapshot: &Snapshot, expect: Value| {
-        assert_eq!(request(snapshot).request(snapshot.version().unwrap()), expect);
-    };
-    let wish = json!({"version": "4.17.9", "image": "registry.example.com/release@sha256:4.17.9"});
-    check(
-        &snapshot,
-        json!([
-            {"op": "test", "path": "/metadata/generation", "value": 3},
-            {"op": "add", "path": "/spec/desiredUpdate", "value": wish},
-        ]),
-    );
-    version(&mut snapshot, |version| version.spec.desired_update = Some(asked_for("4.16.20")));
-    check(
-        &snapshot,
-        json!([
-            {"op": "test", "path": "/metadata/generation", "value": 3},
-            {"op": "test", "path": "/spec/desiredUpdate/image", "value": "registry.example.com/release@sha256:4.16.20"},
-            {"op": "add", "path": "/spec/desiredUpdate", "value": wish},
-        ]),
-    );
+#[tokio::test(start_paused = true)]
+async fn a_pause_names_the_run() {
+    let server = server();
+    let cluster = server.cluster().await;
+    let (cx, _) = attempt(&cluster);
+    let paused = PauseHealthCheck { name: "workers".into(), left_by: None }.run(cx).await.unwrap();
+    assert_eq!(paused.paused_by, format!("windlass/{}", run()));
 }
 
-/// upstream: `accept-risks-kept`
-#[test]
-fn risks_that_an_administrator_accepted_stay_accepted() {
-    let mut snapshot = healthy();
-    let check = |snapshot: &Snapshot, expect: Value| {
-        let request = request(snapshot).request(snapshot.version().unwrap());
-        assert_eq!(request.as_array().unwrap()[1..], *expect.as_array().unwrap());
+/// upstream: node-health-check-pause
+#[tokio::test(start_paused = true)]
+async fn only_the_runs_own_request_for_a_pause_is_taken_back() {
+    const NODE_CHECKS: &str = "/apis/remediation.medik8s.io/v1alpha1/nodehealthchecks";
+    let check = async |before: Value, expect: HealthCheckResumed, after: Value| {
+        let server = server();
+        let object = json!({"metadata": {"name": "workers"}, "spec": {"pauseRequests": before}});
+        server.put(&serde_json::from_value::<NodeHealthCheck>(object).unwrap());
+        let (pause, resume) = (PauseNodeHealthCheck { name: "workers".into() }, ResumeNodeHealthCheck { name: "workers".into() });
+        let paused: NodeHealthCheckPaused = declared(pause, &server, Fault::ResetAfter).await;
+        assert_eq!(paused.pause_requests.last(), Some(&format!("windlass/{}", run())));
+        let resumed = declared(resume, &server, Fault::ResetBefore).await;
+        assert_eq!((resumed, &server.read(NODE_CHECKS, "workers")["spec"]["pauseRequests"]), (expect, &after));
+        assert_eq!(server.writes().len(), 2);
     };
-    let risks = json!([{"name": "SlowBoot"}]);
-    let image = "registry.example.com/release@sha256:4.17.9";
-    let wish = json!({"op": "add", "path": "/spec/desiredUpdate",
-        "value": {"version": "4.17.9", "image": image, "acceptRisks": risks}});
-    let mut ask = |desired: Value| {
-        version(&mut snapshot, |version| version.spec.desired_update = serde_json::from_value(desired).unwrap());
-        snapshot.clone()
-    };
-    check(&ask(json!({"acceptRisks": risks})), json!([wish]));
-    let before = json!({"op": "test", "path": "/spec/desiredUpdate/version", "value": "4.16.20"});
-    check(&ask(json!({"version": "4.16.20", "acceptRisks": risks})), json!([before, wish]));
-}
-
-#[test]
-fn a_request_left_lying_for_five_minutes_is_refused() {
-    let mut snapshot = healthy();
-    version(&mut snapshot, |version| version.spec.desired_update = Some(asked_for("4.17.9")));
-    let mut take_up = TakeUp::default();
-    let mut check = |minute: i64, snapshot: &Snapshot, expect: Option<&str>| {
-        let verdict = take_up.late(snapshot, &release("4.17.9"), at(minute));
-        assert_eq!(verdict.as_ref().map(ToString::to_string).as_deref(), expect);
-    };
-    check(0, &snapshot, None);
-    check(4, &snapshot, None);
-    check(
-        5,
-        &snapshot,
-        Some(
-            "the cluster did not start the update to 4.17.9 within 5 min and is still at 4.16.20; \
-             check `oc -n openshift-cluster-version logs deployment/cluster-version-operator`, then retry",
-        ),
-    );
-    // The cluster gives a reason: that is said, and what may pass gets the time for it.
-    let refused = |reason: &str, message: &str| {
-        let mut snapshot = snapshot.clone();
-        version(&mut snapshot, |version| {
-            let accepted = version.status.conditions.iter_mut().find(|condition| condition.kind == "ReleaseAccepted").unwrap();
-            (accepted.status, accepted.reason, accepted.message) = (Status::False, reason.to_owned(), message.to_owned());
-        });
-        snapshot
-    };
-    let (away, backup) = (
-        refused("RetrievePayload", "deadline exceeded"),
-        "Precondition \"EtcdRecentBackup\" failed because of \"UpgradeBackupInProgress\": running",
-    );
-    check(14, &away, None);
-    check(
-        15,
-        &away,
-        Some("the cluster refuses the update to 4.17.9 (RetrievePayload): deadline exceeded; fix the cause, then retry"),
-    );
-    check(59, &refused("PreconditionChecks", backup), None);
-    version(&mut snapshot, |version| version.status.desired.image = release("4.17.9").image);
-    check(60, &snapshot, None);
-}
-
-#[test]
-fn the_journaled_input_is_stable() {
-    let text = serde_json::to_string(&request(&healthy())).unwrap();
-    assert_eq!(
-        text,
-        "{\"release\":{\"version\":\"4.17.9\",\"image\":\"registry.example.com/release@sha256:4.17.9\"},\
-         \"seen\":{\"asked\":null,\"head\":{\"version\":\"4.16.20\",\"image\":\"registry.example.com/release@sha256:4.16.20\",\
-         \"started_at\":1769940000000000},\"generation\":3}}"
-    );
+    check(json!([]), HealthCheckResumed::Resumed, json!(null)).await;
+    check(json!(["move"]), HealthCheckResumed::PausedByOther { paused_by: "move".to_owned() }, json!(["move"])).await;
+    check(json!(["windlass/ended"]), HealthCheckResumed::Resumed, json!(null)).await;
 }

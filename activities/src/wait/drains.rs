@@ -3,14 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use windlass_cluster::views::{Budget, Pod};
+use windlass_cluster::{CallError, Cluster, NodeName, Query, Snapshot};
 use windlass_engine::Timestamp;
 
-use crate::cluster::{Cluster, Query};
 use crate::condition::{Concern, Evictions, HeldPods, Reason, evictions, held_together, namespaces_left};
-use crate::error::CallError;
-use crate::ids::NodeName;
-use crate::snapshot::Snapshot;
-use crate::views::{Budget, Pod};
 
 /// When a drain is looked into for the first time: most pods need up to half a minute to end.
 const FIRST_LOOK: Duration = Duration::from_secs(30);
@@ -139,8 +136,9 @@ async fn read(cluster: &Cluster, node: &NodeName) -> Result<(Vec<Pod>, Vec<Budge
 
 #[cfg(test)]
 mod tests {
+    use windlass_cluster::testing::fixtures::at;
+
     use super::*;
-    use crate::condition::fixtures::at;
 
     #[test]
     fn looks_come_soon_and_then_at_growing_distance() {
@@ -162,7 +160,7 @@ mod tests {
 
     #[test]
     fn a_few_nodes_are_looked_at_in_one_go_and_a_drain_that_ended_no_more() {
-        let mut snapshot = crate::condition::fixtures::healthy();
+        let mut snapshot = windlass_cluster::testing::fixtures::healthy();
         let names: Vec<String> = (0..5).map(|number| format!("worker-{number}")).collect();
         let begun = (1..).zip(&names).map(|(minute, name)| (name.clone(), at(-minute)));
         snapshot.draining_since = std::sync::Arc::new(begun.collect());

@@ -3,13 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use windlass_cluster::views::{Conditions as _, Machine, Node, Status, View as _};
+use windlass_cluster::{CallError, Cluster, Query, Snapshot};
 use windlass_engine::Timestamp;
 
-use crate::cluster::{Cluster, Query};
 use crate::condition::{Concern, Reason};
-use crate::error::CallError;
-use crate::snapshot::Snapshot;
-use crate::views::{Conditions as _, Machine, Node, Status, View as _};
 
 /// Where machines are kept.
 const NAMESPACE: &str = "openshift-machine-api";
@@ -90,7 +88,7 @@ async fn read(cluster: &Cluster, names: &BTreeSet<&str>) -> Result<Vec<Machine>,
 
 fn deleted(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
     let told = |machine: &Machine| {
-        let since = crate::views::timestamp(machine.metadata.deletion_timestamp.as_ref()?);
+        let since = windlass_cluster::views::timestamp(machine.metadata.deletion_timestamp.as_ref()?);
         let full_name = format!("{NAMESPACE}/{}", machine.name());
         let node = snapshot.nodes.values().find(|node| node.annotation(MACHINE) == Some(full_name.as_str()));
         let node = node.map_or_else(|| "no known node".to_owned(), |node| format!("node {}", node.name()));
@@ -106,10 +104,10 @@ fn deleted(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use windlass_cluster::testing::fixtures::{at, healthy, node};
+    use windlass_cluster::testing::{Fault, Server};
 
     use super::*;
-    use crate::condition::fixtures::{at, healthy, node};
-    use crate::testing::{Fault, Server};
 
     fn machine(name: &str, deleted: bool) -> Machine {
         let at = deleted.then_some("2026-03-01T11:58:00Z");

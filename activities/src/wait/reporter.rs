@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use windlass_cluster::{Cluster, Snapshot};
 use windlass_engine::{ActivityContext, Timestamp};
 
 use super::drains::Drains;
 use super::machines::Machines;
-use crate::cluster::Cluster;
 use crate::condition::{Asides, HELD_UP, Reason, Severity, Verdict, WaitReport, merged, rollouts, told};
-use crate::estimate::span;
-use crate::snapshot::Snapshot;
+use crate::update::estimate::span;
 
 /// Reports what is waited for when that changes, and now and then all the same, so that the attempt counts as alive.
 pub(super) struct Reporter<'a> {

@@ -1,11 +1,12 @@
 use std::time::Duration;
 
 use serde_json::json;
-use windlass_engine::Activity as _;
+use windlass_cluster::testing::{Fault, NODES, OPERATORS, POOLS, Said, Server, attempt};
+use windlass_cluster::views::MachineConfigPool;
+use windlass_engine::{Activity as _, FailureKind};
 
 use super::*;
-use crate::condition::operators_healthy;
-use crate::testing::{Fault, NODES, OPERATORS, Said, Server, attempt};
+use crate::condition::{operators_healthy, pool_paused};
 
 /// Waits for healthy operators on a server whose `dns` is degraded, while `script` happens to it.
 async fn check(wait: Wait, script: impl AsyncFnOnce(&Server), expect: Result<&str, &str>, expect_said: &[&str]) -> Duration {
@@ -129,7 +130,9 @@ async fn a_watch_that_fell_silent_is_begun_anew_by_the_safety_check() {
     let script = async |server: &Server| {
         recover_unseen(server);
         // A later change that is not seen either, of the object that the safety check reads.
-        server.edit_unseen(crate::testing::VERSIONS, "version", |version| version["metadata"]["labels"] = json!({"a": "b"}));
+        server.edit_unseen(windlass_cluster::testing::VERSIONS, "version", |version| {
+            version["metadata"]["labels"] = json!({"a": "b"})
+        });
     };
     let took = check(Wait::default(), script, HEALTHY, &[DEGRADED]).await;
     assert!(took < Duration::from_secs(70), "{took:?}");
@@ -157,8 +160,8 @@ async fn the_picture_before_our_own_write_is_not_judged() {
     // The watches are up and know the pool as it was; what comes next reaches them only by the safety check.
     wait_for(&cx, Wait::default(), operators_healthy).await.unwrap();
     server.deafen();
-    crate::pool::PausePool { pool: "worker".into(), even_required: false }.run(cx.clone()).await.unwrap();
-    server.edit(crate::testing::VERSIONS, "version", |version| version["metadata"]["labels"] = json!({"a": "b"}));
+    crate::update::pool::PausePool { pool: "worker".into(), even_required: false }.run(cx.clone()).await.unwrap();
+    server.edit(windlass_cluster::testing::VERSIONS, "version", |version| version["metadata"]["labels"] = json!({"a": "b"}));
     let paused = wait_for(&cx, Wait::default(), |snapshot| {
         let verdict = crate::condition::pool_paused(snapshot, &"worker".into());
         assert!(verdict.is_met(), "judged the picture before the write");
@@ -174,12 +177,12 @@ async fn what_blocks_a_drain_is_told_within_a_minute_and_looked_at_politely() {
         "metadata": {"name": "cart-1", "namespace": "shop", "labels": {"app": "cart"}},
         "spec": {"nodeName": "worker-0"}, "status": {"phase": "Running"},
     });
-    let mut pod: crate::views::Pod = serde_json::from_value(pod).unwrap();
+    let mut pod: windlass_cluster::views::Pod = serde_json::from_value(pod).unwrap();
     let budget = json!({
         "metadata": {"name": "cart", "namespace": "shop"}, "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": "cart"}}},
         "status": {"disruptionsAllowed": 0, "currentHealthy": 1, "desiredHealthy": 1, "expectedPods": 1},
     });
-    server.put(&serde_json::from_value::<crate::views::Budget>(budget).unwrap());
+    server.put(&serde_json::from_value::<windlass_cluster::views::Budget>(budget).unwrap());
     // The server of these tests has one path for all pods, as a list over namespaces has.
     pod.metadata.namespace = None;
     server.put(&pod);
@@ -209,4 +212,35 @@ async fn what_blocks_a_drain_is_told_within_a_minute_and_looked_at_politely() {
     }
     let looks = server.requests().iter().filter(|request| *request == "GET /api/v1/pods").count();
     assert!((10..=18).contains(&looks), "{looks} looks in an hour");
+}
+
+/// Catches: a wait, a step or a command that starts takes the refusals after an outage for missing permissions.
+///
+/// upstream: api-server-starting-403
+#[tokio::test(start_paused = true)]
+async fn a_server_that_refuses_everybody_for_some_seconds_is_waited_for() {
+    let server = Server::healthy();
+    let cluster = server.cluster().await;
+    let (cx, _) = attempt(&cluster);
+    let seconds = |count| tokio::time::sleep(Duration::from_secs(count));
+    let wait = wait_for(&cx, Wait::default(), |snapshot| pool_paused(snapshot, &"worker".into()));
+    let command = async {
+        seconds(12).await;
+        server.cluster().await
+    };
+    let restart = async {
+        seconds(5).await;
+        server.fail_all(Some(Fault::ResetBefore));
+        seconds(5).await;
+        server.fail_all(Some(Fault::Code(403)));
+        seconds(1).await;
+        let step: ActivityError = cluster.get::<MachineConfigPool>(None, "worker").await.unwrap_err().into();
+        assert_eq!((step.kind, step.retry_after_seconds), (FailureKind::Transient, Some(2)), "{step}");
+        seconds(5).await;
+        server.fail_all(None);
+        server.edit(POOLS, "worker", |pool| pool["spec"]["paused"] = true.into());
+    };
+    let (met, command, ()) = tokio::join!(wait, command, restart);
+    assert_eq!(met.unwrap().evidence, "pool worker is paused");
+    assert_eq!(command.id(), cluster.id());
 }

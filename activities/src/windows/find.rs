@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Registry};
 
 use super::text::length_text;
 use super::{Calendar, CalendarError, Placement};
-use crate::cluster::Cluster;
 
 /// Registers the activities of this family.
 pub(crate) fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
@@ -53,9 +53,10 @@ impl FindWindow {
 
 #[cfg(test)]
 mod tests {
+    use windlass_cluster::testing::fixtures::at;
+    use windlass_cluster::testing::{Server, attempt};
+
     use super::*;
-    use crate::condition::fixtures::at;
-    use crate::testing::{Server, attempt};
 
     #[tokio::test(start_paused = true)]
     async fn a_window_is_found_by_the_clock_of_the_run() {

@@ -4,7 +4,7 @@ use chrono::{DateTime, LocalResult, NaiveDateTime, Offset as _, TimeDelta, TimeZ
 use chrono_tz::{TZ_VARIANTS, Tz};
 
 use super::CalendarError;
-use crate::spelling::distance;
+use crate::text::spelling::distance;
 
 /// The zone of that name.
 pub(super) fn zone(name: &str) -> Result<Tz, CalendarError> {

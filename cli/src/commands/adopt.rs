@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use windlass_activities::Cluster;
-use windlass_activities::lease::Taking;
-use windlass_activities::shell::quote;
+use windlass_cluster::Cluster;
+use windlass_cluster::lease::Taking;
+use windlass_cluster::shell::quote;
 use windlass_engine::archive::{ImportError, import_run};
 use windlass_engine::journal::{DiskJournal, Journal as _};
 use windlass_engine::mirror::Adoptable;
@@ -15,17 +15,14 @@ use windlass_workflows::local::LocalUse;
 
 use crate::app::App;
 use crate::books::{fits, names};
-use crate::clock;
 use crate::drive::{Drive, conclude};
 use crate::failure::{Exit, Failure, Kind, Outcome};
 use crate::intake::Intake;
 use crate::local_consent::{LocalConsent, warn_of_plain_http};
 use crate::mirror::{self, CLUSTER, MirrorArgs, Source};
 use crate::ownership::{self, Ownership};
-use crate::procedure;
 use crate::render::list::{ago, step};
-use crate::tell;
-use crate::words;
+use crate::{clock, procedure, tell, words};
 
 /// Take over the open runs of a lost machine from the mirror of its journal, and continue them.
 ///

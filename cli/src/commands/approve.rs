@@ -1,19 +1,17 @@
 //! `windlass approve`
 
-use windlass_activities::shell::quote;
+use windlass_cluster::shell::quote;
 use windlass_engine::RunId;
 use windlass_engine::control::{What, text_digest};
 use windlass_engine::view::GateView;
 
 use crate::app::App;
 use crate::books::Books;
-use crate::clock;
 use crate::commands::resume::plan_of;
 use crate::failure::{Exit, Failure, Kind, Outcome};
 use crate::printable::quoted;
 use crate::target::Target;
-use crate::tell;
-use crate::words;
+use crate::{clock, tell, words};
 
 /// Approve an open gate. The run continues at once if a worker drives it.
 ///

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
-use windlass_activities::shell::quote;
+use windlass_cluster::shell::quote;
 use windlass_engine::RunId;
 use windlass_engine::archive::{Export, ExportError, Exported, Redactor, export};
 use windlass_engine::journal::{JournalReader, refuse_newer};
@@ -13,9 +13,8 @@ use crate::app::App;
 use crate::books::{Books, no_such_run};
 use crate::failure::{Exit, Failure, Kind, Outcome};
 use crate::plan_file::SigningKey;
-use crate::text_file;
 use crate::ui::Ui;
-use crate::words;
+use crate::{text_file, words};
 
 /// Export a run's history to a signed file that anyone can verify: JSON lines, signed with this journal's key.
 ///

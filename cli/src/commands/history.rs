@@ -5,19 +5,18 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
-use windlass_activities::shell::quote;
+use windlass_cluster::shell::quote;
 use windlass_engine::remote::{Remote, Watch};
 use windlass_engine::{Record, Timestamp};
 
 use crate::app::App;
 use crate::archive_file::{self, Trust};
 use crate::books::{Books, LATEST, no_such_run};
-use crate::clock;
 use crate::failure::{Exit, Failure, Outcome};
 use crate::render::history::Flattener;
 use crate::render::logbook::{Entry, Logbook};
-use crate::since;
 use crate::ui::{Format, Ui};
+use crate::{clock, since};
 
 /// Show what happened in a run: one line per event, or with `-o json` one object per line.
 #[derive(clap::Args)]

@@ -2,17 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
-use windlass_activities::shell::quote;
+use windlass_cluster::shell::quote;
 use windlass_engine::archive::{Archive, ImportError, import_run};
 use windlass_engine::journal::Journal;
 
 use crate::app::App;
 use crate::archive_file::{self, Trust};
-use crate::clock;
 use crate::failure::{Exit, Failure, Kind, Outcome};
 use crate::intake::Intake;
-use crate::tell;
-use crate::words;
+use crate::{clock, tell, words};
 
 /// Import the exported history of a finished run. It must be complete, unredacted and signed with a known key.
 #[derive(clap::Args)]

@@ -2,12 +2,11 @@
 
 use std::path::PathBuf;
 
-use windlass_activities::shell::quote;
+use windlass_cluster::shell::quote;
 use windlass_engine::journal::refuse_newer;
 use windlass_workflows::PlanFile;
 
 use crate::app::App;
-use crate::clock;
 use crate::failure::{Exit, Failure, Kind, Outcome};
 use crate::open_run::{self, OpenHere};
 use crate::plan_file::{self, SigningKey};
@@ -15,7 +14,7 @@ use crate::procedure::{Prepared, Procedure};
 use crate::progress::Reading;
 use crate::render::plan::Layout;
 use crate::ui::Format;
-use crate::{render, tell, words};
+use crate::{clock, render, tell, words};
 
 /// Show what a workflow would do on this cluster, and how long it takes. Changes nothing.
 #[derive(clap::Args)]

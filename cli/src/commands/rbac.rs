@@ -2,9 +2,9 @@
 
 use clap::ValueEnum;
 use serde_json::{Value, json};
-use windlass_activities::lease;
 use windlass_activities::ovn::OvnNamespace;
 use windlass_activities::rbac::{Grantee, bindings, roles_granting};
+use windlass_cluster::lease;
 use windlass_workflows::EUS_UPDATE;
 
 use crate::app::App;

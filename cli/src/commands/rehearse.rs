@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use windlass_activities::{Cluster, Settings};
+use windlass_cluster::{Cluster, Settings};
 use windlass_engine::control::{Request, What};
 use windlass_engine::journal::{DiskJournal, JournalOptions};
 use windlass_engine::{Clock, Registry, RunId};

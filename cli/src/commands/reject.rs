@@ -1,6 +1,6 @@
 //! `windlass reject`
 
-use windlass_activities::shell::quote;
+use windlass_cluster::shell::quote;
 use windlass_engine::control::What;
 
 use crate::app::App;
@@ -9,8 +9,7 @@ use crate::commands::approve::{confirms, only_gate};
 use crate::failure::{Exit, Outcome};
 use crate::printable::quoted;
 use crate::target::Target;
-use crate::tell;
-use crate::words;
+use crate::{tell, words};
 
 /// Reject an open gate. The run reverts its temporary changes and ends.
 #[derive(clap::Args)]

@@ -3,28 +3,25 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use windlass_activities::Cluster;
-use windlass_activities::lease::Taking;
 use windlass_activities::windows::FindWindow;
+use windlass_cluster::Cluster;
+use windlass_cluster::lease::Taking;
 use windlass_engine::control::{Request, What, record_offline};
 use windlass_engine::journal::{DiskJournal, Journal as _, JournalError};
 use windlass_engine::view::{RunView, StepKind};
 use windlass_engine::{Activity as _, Clock, Json, OpenCommand, OpenRun, Registry, RunId};
-use windlass_workflows::Plan;
-use windlass_workflows::{Override, WINDOW_SIGNAL};
+use windlass_workflows::{Override, Plan, WINDOW_SIGNAL};
 
 use crate::app::App;
 use crate::books::{Books, worker_of};
-use crate::clock;
 use crate::drive::{Drive, conclude};
 use crate::failure::{Exit, Failure, Kind, Outcome};
-use crate::intake;
 use crate::local_consent::warn_of_plain_http;
 use crate::mirror::{self, Mirror, MirrorArgs};
 use crate::ownership::{self, Ownership};
 use crate::procedure::{self, plan_in};
 use crate::take_up::TakeUp;
-use crate::tell;
+use crate::{clock, intake, tell};
 
 /// Continue open runs from where they stopped: one, or all of this cluster.
 ///

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
-use windlass_activities::shell::quote;
+use windlass_cluster::shell::quote;
 use windlass_sim::{FrozenCluster, Server, SimClock};
 
 use crate::app::App;

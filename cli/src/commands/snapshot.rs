@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
-use windlass_activities::whole::Served;
-use windlass_activities::{CallError, Cluster};
+use windlass_cluster::dynamic::Served;
+use windlass_cluster::{CallError, Cluster};
 use windlass_engine::secrets::scrub_value;
 use windlass_engine::{ActivityError, Clock, FailureKind};
 use windlass_sim::snapshot::{KINDS, Kept, Reach, Snapshot};

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use serde::Serialize;
-use windlass_activities::Cluster;
-use windlass_activities::lease::Taking;
+use windlass_cluster::Cluster;
+use windlass_cluster::lease::Taking;
 use windlass_engine::control::{Request, What, record_offline};
 use windlass_engine::journal::{DiskJournal, JournalError, private, refuse_newer};
 use windlass_engine::{Clock, Json, Registry, RunId};
@@ -15,19 +15,16 @@ use windlass_workflows::local::LocalUse;
 
 use crate::app::App;
 use crate::books::worker_of;
-use crate::clock;
 use crate::drive::Drive;
 use crate::failure::{Exit, Failure, Kind, Outcome};
 use crate::local_consent::{LocalConsent, refuse_plain_http};
 use crate::mirror::{self, MirrorArgs};
-use crate::open_run;
-use crate::ownership;
 use crate::plan_file::{self, SigningKey};
 use crate::procedure::{self, Begun, Input, PLAN_SIGNAL, Prepared, Procedure, typed};
 use crate::progress::Reading;
 use crate::render::essentials;
 use crate::render::plan::{self, Layout};
-use crate::{tell, words};
+use crate::{clock, open_run, ownership, tell, words};
 
 /// Show the plan, ask, then start the run. Ctrl-C stops it; `windlass resume` continues. To see the plan alone: `windlass plan`
 #[derive(clap::Args)]

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use windlass_activities::Cluster;
-use windlass_activities::shell::quote;
+use windlass_cluster::Cluster;
+use windlass_cluster::shell::quote;
 use windlass_engine::Clock;
 use windlass_engine::journal::DiskJournal;
 use windlass_engine::mirror::{Barrier, Demand, Follower, MirrorWatch, Selection};

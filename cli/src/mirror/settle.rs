@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use windlass_activities::Cluster;
-use windlass_activities::mirror::ClusterMirror;
+use windlass_cluster::Cluster;
+use windlass_cluster::replica::ClusterMirror;
 use windlass_engine::Clock;
 use windlass_engine::mirror::{Directory, MirrorTarget};
 

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use windlass_activities::Cluster;
-use windlass_activities::mirror::read_cluster;
-use windlass_activities::shell::quote;
+use windlass_cluster::Cluster;
+use windlass_cluster::replica::read_cluster;
+use windlass_cluster::shell::quote;
 use windlass_engine::mirror::{Adoptable, MirrorError, adoptable, read_directory};
 
 use super::CLUSTER;

@@ -1,7 +1,7 @@
 //! The arguments of the changes of ovn-central's members.
 
-use windlass_activities::NodeName;
 use windlass_activities::ovn::directory::HostAccess;
+use windlass_cluster::NodeName;
 use windlass_workflows::ovn_central::{CentralTerms, OvnCentralAdd, OvnCentralRemove, OvnCentralReplace};
 
 use crate::calendar_args::CalendarArgs;

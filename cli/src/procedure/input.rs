@@ -1,8 +1,8 @@
 //! The input of a run, whichever workflow it is for: what was asked, and what the plan pinned.
 
-use windlass_activities::PoolName;
-use windlass_activities::estimate::Estimates;
+use windlass_activities::update::estimate::Estimates;
 use windlass_activities::windows::Calendar;
+use windlass_cluster::PoolName;
 use windlass_engine::foresee::{Deed, Foresight};
 use windlass_engine::secrets::scrub;
 use windlass_engine::{Json, Timestamp};

@@ -7,8 +7,9 @@ mod prepare;
 mod terms;
 
 use clap::{Args, Subcommand};
-use windlass_activities::target::Wanted;
-use windlass_activities::{Channel, parse};
+use windlass_activities::parse;
+use windlass_activities::update::target::Wanted;
+use windlass_cluster::Channel;
 use windlass_engine::Event;
 use windlass_sim::ClusterShape;
 use windlass_sim::shape::{NetworkPlugin, Platform};
@@ -21,7 +22,6 @@ use windlass_workflows::{
 };
 
 use crate::failure::Failure;
-
 use central::{CentralArgs, CentralReplaceArgs};
 pub(crate) use input::Input;
 use network::{BegunArgs, BegunKuryrArgs, FromKuryrArgs, OrLive, ToOvnArgs, ToSdnArgs};

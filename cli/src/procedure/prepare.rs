@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use windlass_activities::estimate::{Estimates, ReadEstimates};
-use windlass_activities::inventory::{Inventory, ReadInventory};
 use windlass_activities::network::check::MigrationReport;
 use windlass_activities::ovn::check::CentralReport;
 use windlass_activities::preflight::{Check, CheckVerdict, PreflightReport};
-use windlass_activities::target::check_address;
-use windlass_activities::{Cluster, ConnectError, Connection, PlainHttp, Settings, cluster_name};
+use windlass_activities::update::estimate::{Estimates, ReadEstimates};
+use windlass_activities::update::inventory::{Inventory, ReadInventory};
+use windlass_activities::update::target::check_address;
+use windlass_cluster::{Cluster, ConnectError, Connection, PlainHttp, Settings, cluster_name};
 use windlass_engine::foresee::Unforeseeable;
 use windlass_engine::{Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, Json, Registry, RunId};
 use windlass_workflows::Plan;
@@ -20,9 +20,8 @@ use windlass_workflows::planning::{Findings, plan};
 use crate::app::App;
 use crate::failure::{Failure, Kind};
 use crate::left_paused::left_paused;
-use crate::ownership;
 use crate::procedure::{Input, Procedure};
-use crate::roles;
+use crate::{ownership, roles};
 
 /// A plan, and the input of the run that carries it out.
 pub(crate) struct Prepared {

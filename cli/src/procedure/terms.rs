@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::Deserialize;
-use windlass_activities::canary::CanarySpec;
-use windlass_activities::credentials::CredentialsSpec;
-use windlass_activities::estimate::{Estimates, Spread};
-use windlass_activities::health::HealthProbes;
 use windlass_activities::preflight::{AcceptedCheck, acceptable};
-use windlass_activities::shell;
+use windlass_activities::update::canary::CanarySpec;
+use windlass_activities::update::credentials::CredentialsSpec;
+use windlass_activities::update::estimate::{Estimates, Spread};
+use windlass_activities::update::health::HealthProbes;
+use windlass_cluster::shell;
 use windlass_engine::Json;
 use windlass_engine::secrets::scrub;
 use windlass_workflows::Terms;

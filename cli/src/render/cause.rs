@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use windlass_activities::condition::{Finding, PoolRollout, Severity, WaitReport};
-use windlass_activities::deadline::ReadDeadlines;
+use windlass_activities::update::deadline::ReadDeadlines;
 use windlass_engine::view::{RunView, StepKind, StepView};
 use windlass_engine::{Activity as _, Progress, Timestamp};
 use windlass_workflows::foresight::LATER;

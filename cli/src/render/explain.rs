@@ -1,6 +1,6 @@
 //! Why a run does not move: the cause first, then the evidence and the ways on.
 
-use windlass_activities::shell::quote;
+use windlass_cluster::shell::quote;
 use windlass_engine::view::{GateView, RunStatus, StepKind, StepState};
 use windlass_engine::{RunEnd, Timestamp};
 

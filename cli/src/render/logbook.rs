@@ -5,19 +5,18 @@ use std::time::Duration;
 
 use console::Style;
 use windlass_activities::condition::HELD_UP;
-use windlass_activities::deadline::ReadDeadlines;
+use windlass_activities::update::deadline::ReadDeadlines;
 use windlass_engine::{
     Activity as _, CommandId, Effect, Event, HeldChange, Json, OpenRun, ParkReason, ProbeVerdict, Record, Timestamp,
 };
 use windlass_workflows::{Override, WINDOW_SIGNAL};
 
 use crate::printable::Printable;
-use crate::procedure;
 use crate::render::change;
 use crate::render::result::result;
 use crate::render::wrap::wrap;
 use crate::ui::Ui;
-use crate::words;
+use crate::{procedure, words};
 
 /// Turns records into lines, in order. Remembers only what is open.
 pub(crate) struct Logbook {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::Serialize;
-use windlass_activities::shell::quote;
+use windlass_cluster::shell::quote;
 use windlass_engine::RunEnd;
 use windlass_engine::view::{RunStatus, RunView, StepKind, StepState};
 use windlass_sim::Sim;

@@ -1,7 +1,7 @@
 //! What a run came to, as a sentence: the reports of workflows are made for programs.
 
 use serde_json::Value;
-use windlass_activities::shell::quote;
+use windlass_cluster::shell::quote;
 use windlass_engine::{Json, OpenRun, RunEnd};
 
 /// `4.16.11 to 4.18.5`, from a report or from what a workflow of an earlier build returned; `None` if there is nothing to say.

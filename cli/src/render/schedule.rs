@@ -1,7 +1,7 @@
 //! When a run goes on: the maintenance windows ahead, the one that is waited for, and the deadlines that the cluster sets.
 
 use serde_json::{Value, json};
-use windlass_activities::deadline::{Deadline, ReadDeadlines};
+use windlass_activities::update::deadline::{Deadline, ReadDeadlines};
 use windlass_activities::windows::{Calendar, FindWindow, Placement};
 use windlass_engine::view::{RunView, StepKind, StepState};
 use windlass_engine::{Activity, OpenCommand, Timestamp};

@@ -3,7 +3,7 @@
 use console::Style;
 use serde::Serialize;
 use serde_json::{Value, json};
-use windlass_activities::shell::quote;
+use windlass_cluster::shell::quote;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::view::{Decision, GateView, RunStatus, RunView, StepKind, StepState, StepView};
 use windlass_engine::{Progress, Registry, RunEnd, Timestamp};

@@ -14,7 +14,7 @@ use windlass_activities::ovn::check::{CentralReport, CheckCentral};
 use windlass_activities::ovn::kick::{KickServer, ServerKicked};
 use windlass_activities::ovn::members::AwaitMembers;
 use windlass_activities::ovn::{Central, Database, OvnNamespace, Placement, Raft, Server};
-use windlass_activities::{Cluster, Settings};
+use windlass_cluster::{Cluster, Settings};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, Probe, RunId, Timestamp,
 };

@@ -8,8 +8,8 @@ use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use tokio::process::Command;
-use windlass_activities::mirror::read_cluster;
-use windlass_activities::{Cluster, Connection, Settings};
+use windlass_cluster::replica::read_cluster;
+use windlass_cluster::{Cluster, Connection, Settings};
 use windlass_engine::journal::JournalReader;
 use windlass_engine::mirror::{Adoptable, adoptable, read_directory};
 use windlass_engine::{Event, Record};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use serde_json::{Value, json};
-use windlass_activities::exec::{Exec, Purpose};
-use windlass_activities::{Cluster, Settings};
+use windlass_cluster::exec::{Exec, Purpose};
+use windlass_cluster::{Cluster, Settings};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::store::Preconditions;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, TimeZone, Utc};
 use serde_json::Value;
-use windlass_activities::pool::AwaitPool;
-use windlass_activities::release::Release;
-use windlass_activities::update::{AwaitControlPlane, ReadUpdateState, RequestUpdate};
-use windlass_activities::{Cluster, Settings};
+use windlass_activities::update::control_plane::{AwaitControlPlane, ReadUpdateState, RequestUpdate};
+use windlass_activities::update::pool::AwaitPool;
+use windlass_activities::update::release::Release;
+use windlass_cluster::{Cluster, Settings};
 use windlass_engine::{Activity, ActivityContext, Attempt, Clock, CommandId, RunId, Timestamp, TokioClock};
 use windlass_sim::scenario::{Refusal, When, WorldFault};
 use windlass_sim::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, MACHINECONFIGPOOLS, MACHINES, NODES};

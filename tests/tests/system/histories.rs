@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use windlass_activities::{Cluster, Settings};
+use windlass_cluster::{Cluster, Settings};
 use windlass_engine::journal::{JournalReader, verify};
 use windlass_engine::{Clock, Record, Registry, Timestamp, TokioClock, replay};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::process::Command;
-use windlass_activities::mirror::read_cluster;
-use windlass_activities::{Cluster, Connection, Settings};
+use windlass_cluster::replica::read_cluster;
+use windlass_cluster::{Cluster, Connection, Settings};
 use windlass_engine::mirror::{MirrorCopy, read_directory};
 use windlass_sim::faults::{ApiFault, Effect, Match, When};
 use windlass_sim::store::resources::LEASES;

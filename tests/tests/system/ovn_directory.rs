@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
-use windlass_activities::NodeName;
 use windlass_activities::ovn::OvnNamespace;
 use windlass_activities::ovn::central::RemoveCentralPod;
 use windlass_activities::ovn::directory::{HostAccess, LookAtDirectory, MoveDirectoryAside, SweepHostPods};
+use windlass_cluster::NodeName;
 use windlass_engine::FailureKind;
 use windlass_sim::Scenario;
 use windlass_sim::scenario::{When, WorldFault};

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
-use windlass_activities::NodeName;
 use windlass_activities::ovn::backup::BackUpDatabase;
 use windlass_activities::ovn::central::{AwaitCentralRollout, RemoveCentralPod, SetCentralMembers};
 use windlass_activities::ovn::clients::{AwaitClient, Client, ListClients, ListStalePods, RestartOvsPod, SetDatabaseAddresses};
 use windlass_activities::ovn::label::{LabelNode, NodeLabel};
 use windlass_activities::ovn::{Database, OvnNamespace, Standing};
+use windlass_cluster::NodeName;
 use windlass_engine::FailureKind;
 use windlass_sim::store::resources::PODS;
 use windlass_tests::scene::Scene;

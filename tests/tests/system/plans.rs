@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use windlass_activities::estimate::Estimates;
-use windlass_activities::{Cluster, Settings};
+use windlass_activities::update::estimate::Estimates;
+use windlass_cluster::{Cluster, Settings};
 use windlass_engine::foresee::Deed;
 use windlass_engine::{Effect, Event, Json, Registry};
 use windlass_sim::{ClusterShape, Scenario};

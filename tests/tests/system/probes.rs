@@ -8,8 +8,8 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
-use windlass_activities::health::{CommandProbe, HealthProbes, HttpProbe, ProbeHealth, PrometheusProbe};
-use windlass_activities::{Cluster, Connection};
+use windlass_activities::update::health::{CommandProbe, HealthProbes, HttpProbe, ProbeHealth, PrometheusProbe};
+use windlass_cluster::{Cluster, Connection};
 use windlass_engine::{Activity as _, ActivityContext, Attempt, Clock, CommandId, FailureKind, RunId, Timestamp};
 use windlass_sim::{ClusterShape, Scenario, Server, Sim, SimClock};
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use serde_json::json;
-use windlass_activities::estimate::Estimates;
 use windlass_activities::network::reboot::{CheckServers, HostServer, HostServers, ReadBoots, ReadServers, RebootServer};
-use windlass_activities::openstack::{CloudAccess, Secret};
-use windlass_activities::{Cluster, Settings};
+use windlass_activities::update::estimate::Estimates;
+use windlass_cluster::openstack::{CloudAccess, Secret};
+use windlass_cluster::{Cluster, Settings};
 use windlass_engine::foresee::Deed;
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, Attempt, AttemptHook, AttemptInfo, Before, CommandId, FailureKind, Json, Probe,

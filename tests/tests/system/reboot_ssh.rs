@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use windlass_activities::network::reboot::{ArmReboot, Boot, CheckLogins, HostAccess, ReadBoots, RebootArmed, RebootWay};
-use windlass_activities::{Cluster, Hosts, Settings};
+use windlass_cluster::hosts::Hosts;
+use windlass_cluster::{Cluster, Settings};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, RunId, SystemClock, Timestamp,
 };

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{TimeZone, Utc};
-use windlass_activities::credentials::{AwaitCredentialsUpgradeable, CredentialsMode, ReadCredentials, SetUpgradeableTo};
-use windlass_activities::release::{Minor, Release};
-use windlass_activities::target::{CheckDisconnected, CheckRisks, ResolveTarget, SetUpstream, Target};
-use windlass_activities::{Cluster, Settings};
+use windlass_activities::update::credentials::{AwaitCredentialsUpgradeable, CredentialsMode, ReadCredentials, SetUpgradeableTo};
+use windlass_activities::update::release::{Minor, Release};
+use windlass_activities::update::target::{CheckDisconnected, CheckRisks, ResolveTarget, SetUpstream, Target};
+use windlass_cluster::{Cluster, Settings};
 use windlass_engine::{Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, RunId, Timestamp, TokioClock};
 use windlass_sim::shape::{Credentials, CredentialsMode as Mode, Mirror};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};

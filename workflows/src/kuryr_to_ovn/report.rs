@@ -3,7 +3,7 @@
 use windlass_activities::kuryr::KuryrInventory;
 use windlass_activities::kuryr::exposed::{AddressSource, ExposedService};
 use windlass_activities::kuryr::remains::KuryrRemains;
-use windlass_activities::shell::{join, quote};
+use windlass_cluster::shell::{join, quote};
 
 use super::CLEAN_UP_GATE;
 

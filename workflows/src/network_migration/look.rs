@@ -9,7 +9,7 @@ use windlass_activities::network::operator::EndMigration;
 use windlass_activities::network::policies::{BackUpHostPolicies, DeleteHostPolicy, HostPolicyDeleted};
 use windlass_activities::network::reboot::{CheckLogins, CheckServers, RebootWay};
 use windlass_activities::network::tunnels::CheckTunnels;
-use windlass_activities::verify::CheckHealth;
+use windlass_activities::update::verify::CheckHealth;
 use windlass_engine::{Gate, WorkflowError, WorkflowResult};
 
 use super::Exchange;

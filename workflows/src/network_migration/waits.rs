@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::operator::AwaitNetworkOperator;
-use windlass_activities::pool::{AwaitPool, ListPools, PoolState};
-use windlass_activities::verify::CheckHealth;
+use windlass_activities::update::pool::{AwaitPool, ListPools, PoolState};
+use windlass_activities::update::verify::CheckHealth;
 use windlass_engine::{RetryPolicy, WorkflowResult};
 
 use super::Exchange;

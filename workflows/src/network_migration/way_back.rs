@@ -6,7 +6,7 @@
 
 use windlass_activities::network::infer::{Inferred, Step};
 use windlass_activities::network::operator::POOL_NOT_PAUSED;
-use windlass_activities::pool::{PoolState, ReleasePool};
+use windlass_activities::update::pool::{PoolState, ReleasePool};
 use windlass_engine::{Gate, WorkflowError, WorkflowResult};
 
 use super::prepare::{FIRST_NODE_P90, PREPARE_GATE};

@@ -3,9 +3,9 @@
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::NodeName;
 use windlass_activities::ovn::check::{CentralReport, CheckCentral};
 use windlass_activities::ovn::directory::LookAtDirectory;
+use windlass_cluster::NodeName;
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
 use super::{CentralChanged, CentralTerms, DISK_LIMIT, Exchange, look};

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
-use windlass_activities::NodeName;
 use windlass_activities::ovn::backup::BackUpDatabase;
 use windlass_activities::ovn::central::{AwaitCentralRollout, SetCentralMembers};
 use windlass_activities::ovn::check::{CentralReport, CheckCentral, Leaving};
@@ -21,7 +20,8 @@ use windlass_activities::ovn::clients::Client;
 use windlass_activities::ovn::directory::{DatabaseDirectory, HostAccess, SweepHostPods};
 use windlass_activities::ovn::members::AwaitMembers;
 use windlass_activities::ovn::{Database, OvnNamespace, Placement};
-use windlass_activities::shell::quote;
+use windlass_cluster::NodeName;
+use windlass_cluster::shell::quote;
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
 pub use add::{OvnCentralAdd, ovn_central_add};

@@ -2,10 +2,10 @@
 
 use std::net::IpAddr;
 
-use windlass_activities::NodeName;
 use windlass_activities::ovn::label::LabelNode;
 use windlass_activities::ovn::monitor::MoveMonitor;
 use windlass_activities::ovn::{Installation, Placement};
+use windlass_cluster::NodeName;
 use windlass_engine::{Gate, WorkflowResult};
 
 use super::Exchange;

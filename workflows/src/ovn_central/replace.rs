@@ -1,8 +1,8 @@
 //! `ovn-central-replace`: one member leaves and another node joins, in the vendor's order or the other way round.
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::NodeName;
 use windlass_activities::ovn::check::{CentralReport, CheckCentral};
+use windlass_cluster::NodeName;
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
 use super::add::joining;

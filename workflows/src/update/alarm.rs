@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use windlass_activities::deadline::{Deadline, PausedPool, ReadDeadlines};
+use windlass_activities::update::deadline::{Deadline, PausedPool, ReadDeadlines};
 use windlass_engine::{Gate, RetryPolicy, Timestamp, WorkflowContext, WorkflowError};
 
 /// Deadlines are read again at least this often: certificates are renewed, and the cluster may have been replaced under us.

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use windlass_activities::admin_ack;
-use windlass_activities::release::Hop;
-use windlass_activities::update::{ReadUpdateState, UpdateState};
+use windlass_activities::update::admin_ack;
+use windlass_activities::update::control_plane::{ReadUpdateState, UpdateState};
+use windlass_activities::update::release::Hop;
 use windlass_engine::{Timestamp, WorkflowContext, WorkflowResult};
 
 use super::Update;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use windlass_activities::health::ProbeHealth;
-use windlass_activities::verify::CheckHealth;
+use windlass_activities::update::health::ProbeHealth;
+use windlass_activities::update::verify::CheckHealth;
 use windlass_engine::{Timestamp, WorkflowContext, WorkflowResult};
 
 use crate::limits::{HEALTH_LIMIT, WAIT_RETRIES};

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use windlass_activities::admin_ack::{self, AcknowledgeGate, ReadGates};
-use windlass_activities::channel::AwaitUpdatesRetrieved;
-use windlass_activities::release::{Hop, Minor, Release, ResolveHop};
-use windlass_activities::target::CheckRisks;
-use windlass_activities::update::{AwaitControlPlane, ReadUpdateState, RequestUpdate};
+use windlass_activities::update::admin_ack::{self, AcknowledgeGate, ReadGates};
+use windlass_activities::update::channel::AwaitUpdatesRetrieved;
+use windlass_activities::update::control_plane::{AwaitControlPlane, ReadUpdateState, RequestUpdate};
+use windlass_activities::update::release::{Hop, Minor, Release, ResolveHop};
+use windlass_activities::update::target::CheckRisks;
 use windlass_engine::{Gate, WorkflowContext, WorkflowResult};
 
 use crate::limits::WAIT_RETRIES;

@@ -9,21 +9,20 @@ mod rollout;
 
 use std::future::Future;
 
-use windlass_activities::canary::{FindLeftWaves, Wave};
-use windlass_activities::channel::SetChannel;
-use windlass_activities::deadline::PausedPool;
-use windlass_activities::pool::{ListPools, PoolState};
-use windlass_activities::release::{Hop, Release};
-use windlass_activities::target::SetUpstream;
-use windlass_activities::verify::FinalVerification;
-use windlass_activities::{Channel, PoolName};
+use windlass_activities::update::canary::{FindLeftWaves, Wave};
+use windlass_activities::update::channel::SetChannel;
+use windlass_activities::update::deadline::PausedPool;
+use windlass_activities::update::pool::{ListPools, PoolState};
+use windlass_activities::update::release::{Hop, Release};
+use windlass_activities::update::target::SetUpstream;
+use windlass_activities::update::verify::FinalVerification;
+use windlass_cluster::{Channel, PoolName};
 use windlass_engine::{Approval, Either, WorkflowContext, WorkflowResult};
 
 use crate::limits::{HEALTH_LIMIT, WAIT_RETRIES};
 use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::TemporaryChanges;
 use crate::terms::Terms;
-
 use before_window::Agreed;
 
 /// Where an update goes, and on which terms.

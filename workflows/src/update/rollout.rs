@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use windlass_activities::drain::CheckDrains;
-use windlass_activities::pool::{AwaitPool, PoolState, ReleasePool};
-use windlass_activities::{PoolName, RenderedConfig};
+use windlass_activities::update::pool::{AwaitPool, PoolState, ReleasePool};
+use windlass_cluster::{PoolName, RenderedConfig};
 use windlass_engine::{Approval, Gate, WorkflowContext, WorkflowResult};
 
 use crate::duration::in_words;

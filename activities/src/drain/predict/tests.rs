@@ -1,9 +1,9 @@
 use serde_json::{Value, json};
+use windlass_cluster::testing::fixtures::{at, healthy};
+use windlass_cluster::views::Budget;
 
 use super::*;
-use crate::condition::fixtures::{at, healthy};
 use crate::preflight::Look;
-use crate::views::Budget;
 
 fn node(name: &str, cores: &str) -> Node {
     let mut node = (*healthy().nodes["worker-0"]).clone();

@@ -2,17 +2,16 @@
 
 use semver::Version;
 use serde_json::Value;
-
-use crate::cluster::{Cluster, Query};
-use crate::error::CallError;
-use crate::network::egress::{EgressObjects, egress_routers};
-use crate::network::machines::INSTALL_CONFIG;
-use crate::network::{CLUSTER, NetworkPlugin};
-use crate::views::{
+use windlass_cluster::dynamic::Served;
+use windlass_cluster::views::{
     ClusterNetwork, ClusterVersion, ConfigMap, DaemonSet, Infrastructure, MachineConfigPool, MutatingWebhooks, Namespace,
     NetworkOperator, Node, NodeNetworkPolicy, NodeNetworkState, OvnConfig, SdnConfig, ValidatingWebhooks, Webhook,
 };
-use crate::whole::Served;
+use windlass_cluster::{CallError, Cluster, Query};
+
+use crate::network::egress::{EgressObjects, egress_routers};
+use crate::network::machines::INSTALL_CONFIG;
+use crate::network::{CLUSTER, NetworkPlugin};
 
 /// Where the network operator keeps the MTU that it once measured on one host.
 pub(in crate::network) const PROBED_MTU: (&str, &str) = ("openshift-network-operator", "mtu");

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
+use windlass_cluster::views::{HostRoute, NodeNetworkState, View as _};
 
 use super::facts::{items, text};
 use super::{ByWay, CheckMigration, NetworkFacts, patch_command};
@@ -10,7 +11,6 @@ use crate::network::NetworkPlugin;
 use crate::network::egress::named;
 use crate::network::machines::{default_interface, is_default};
 use crate::network::policies::taken_interfaces;
-use crate::views::{HostRoute, NodeNetworkState, View as _};
 
 pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByWay) {
     if asked.to != NetworkPlugin::OvnKubernetes {

@@ -1,12 +1,12 @@
 //! Where the limited live migration is available, and what it can't do. The other subjects add their own conditions for it.
 
 use semver::Version;
+use windlass_cluster::views::{Conditions as _, View as _};
 
 use super::facts::{items, text};
 use super::{ByWay, CheckMigration, NetworkFacts};
 use crate::network::NetworkPlugin;
 use crate::network::egress::named;
-use crate::views::{Conditions as _, View as _};
 
 /// Earlier releases of 4.15 allow it only on clusters that the vendor manages.
 const FIRST_RELEASE: Version = Version::new(4, 15, 31);

@@ -11,15 +11,15 @@ mod subnets;
 mod workloads;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_cluster::views::{MigrationFeatures, View as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::NetworkPlugin;
 use super::egress::{Egress, ranges_unknown, stalls_live_rollback};
 use super::policies::{HostPolicy, in_the_way};
 use super::settings::{ClusterRange, Features, OvnSettings};
-use crate::cluster::Cluster;
-use crate::pool::PoolState;
-use crate::views::{MigrationFeatures, View as _};
+use crate::update::pool::PoolState;
 use facts::NetworkFacts;
 
 pub(super) use facts::PROBED_MTU;

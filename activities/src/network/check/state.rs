@@ -1,10 +1,11 @@
 //! The state that a migration starts from: release, plugin, earlier migrations, pools, nodes and the login.
 
+use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, View as _};
+
 use super::{ByWay, CheckMigration, NetworkFacts, live};
 use crate::network::NetworkPlugin;
 use crate::network::live::ANNOTATION;
-use crate::release::Minor;
-use crate::views::{Conditions as _, MachineConfigPool, Node, Status, View as _};
+use crate::update::release::Minor;
 
 /// The first minor releases that have no OpenShift SDN, and no Kuryr.
 const WITHOUT_SDN: Minor = Minor::new(4, 17);

@@ -1,9 +1,9 @@
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use windlass_cluster::testing::{Fault, Server};
 
 use super::*;
 use crate::network::live::ANNOTATION;
-use crate::testing::{Fault, Server};
 
 fn of<T: DeserializeOwned>(value: Value) -> T {
     serde_json::from_value(value).unwrap()

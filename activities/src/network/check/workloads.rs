@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize as _;
 use serde_json::Value;
+use windlass_cluster::views::{DaemonSet, LabelSelector, View, Webhook};
 
 use super::facts::{items, text};
 use super::{ByWay, CheckMigration, NetworkFacts};
 use crate::network::egress::named;
-use crate::views::{DaemonSet, LabelSelector, View, Webhook};
 
 /// The vendor's limit for a webhook's timeout during the migration, and the API's default.
 const SHORT_TIMEOUT: u32 = 3;

@@ -1,10 +1,10 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{Egress, EgressObjects};
-use crate::cluster::Cluster;
 use crate::network::NetworkPlugin;
 
 /// How soon the objects are listed again.

@@ -12,13 +12,13 @@ use serde::{Deserialize, Serialize};
 
 pub use carried::{AwaitEgress, EgressSeen};
 
+use windlass_cluster::text::hex;
+use windlass_cluster::views::{EgressRule, EgressRules};
+use windlass_cluster::{CallError, Cluster};
+
 use super::NetworkPlugin;
 use super::settings::Features;
-use crate::cluster::Cluster;
-use crate::error::CallError;
-use crate::ovn::hex;
-use crate::plural::count;
-use crate::views::{EgressRule, EgressRules};
+use crate::text::plural::count;
 use ovn::OvnEgress;
 use sdn::SdnEgress;
 

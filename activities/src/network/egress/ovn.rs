@@ -1,10 +1,10 @@
 //! What OVN-Kubernetes has, and what of it does not come over to OpenShift SDN as it is.
 
+use windlass_cluster::views::{EgressFirewall, EgressIp, LabelSelector, Namespace, Node, View};
+use windlass_cluster::{CallError, Cluster, Query};
+
 use super::{ASSIGN_RANGE, Egress, in_words, named};
-use crate::cluster::{Cluster, Query};
-use crate::error::CallError;
 use crate::network::settings::Features;
-use crate::views::{EgressFirewall, EgressIp, LabelSelector, Namespace, Node, View};
 
 /// Its kinds.
 pub(super) const KINDS: [(&str, &str, &str); 2] =

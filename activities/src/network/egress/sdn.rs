@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use windlass_cluster::views::{EgressNetworkPolicy, HostSubnet, NetNamespace, Pod, View};
+use windlass_cluster::{CallError, Cluster, Query};
 
 use super::{Egress, in_words, named};
-use crate::cluster::{Cluster, Query};
-use crate::error::CallError;
 use crate::network::NetworkPlugin;
 use crate::network::settings::Features;
-use crate::views::{EgressNetworkPolicy, HostSubnet, NetNamespace, Pod, View};
 
 /// Its kinds.
 pub(super) const KINDS: [(&str, &str, &str); 3] = [

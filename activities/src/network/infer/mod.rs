@@ -5,12 +5,12 @@ mod decide;
 mod picture;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::NetworkPlugin;
 use super::reboot::Boots;
-use crate::cluster::Cluster;
-use crate::pool::PoolState;
+use crate::update::pool::PoolState;
 
 /// Finds out how far a migration has come, whoever made its steps; changes nothing.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -1,5 +1,11 @@
 //! One picture of a cluster whose network somebody migrates: both network objects, pools, nodes, daemons, and since when each host runs.
 
+use windlass_cluster::exec::Purpose;
+use windlass_cluster::views::{
+    ClusterNetwork, ClusterOperator, Conditions as _, DaemonSet, MachineConfig, MachineConfigPool, Namespace, NetworkOperator,
+    Node, Status, View as _, timestamp,
+};
+use windlass_cluster::{Cluster, NodeName, Query};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
 use super::super::live::is_annotated;
@@ -7,14 +13,7 @@ use super::super::operator::refusal;
 use super::super::prepared::{CheckPrepared, Configs, prepares, trouble};
 use super::super::reboot::{Boot, Daemon};
 use super::super::{CLUSTER, NetworkPlugin};
-use crate::cluster::{Cluster, Query};
-use crate::exec::Purpose;
-use crate::ids::NodeName;
-use crate::pool::PoolState;
-use crate::views::{
-    ClusterNetwork, ClusterOperator, Conditions as _, DaemonSet, MachineConfig, MachineConfigPool, Namespace, NetworkOperator,
-    Node, Status, View as _, timestamp,
-};
+use crate::update::pool::PoolState;
 
 /// What the cluster shows, all of it between two looks at which both network objects were the same.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -1,7 +1,8 @@
+use windlass_cluster::{NodeName, PoolName, RenderedConfig};
+
 use super::*;
-use crate::ids::{NodeName, PoolName, RenderedConfig};
 use crate::network::NetworkPlugin;
-use crate::pool::PoolState;
+use crate::update::pool::PoolState;
 
 const SDN: &str = "OpenShiftSDN";
 const OVN: &str = "OVNKubernetes";

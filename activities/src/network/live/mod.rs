@@ -5,13 +5,13 @@ mod wait;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use windlass_cluster::views::{ClusterNetwork, NetworkOperator};
+use windlass_cluster::{Cluster, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe};
 
 use super::switch::PluginSwitched;
 use super::{CLUSTER, NetworkPlugin};
-use crate::cluster::{Cluster, Patch};
-use crate::requests::patch_line;
-use crate::views::{ClusterNetwork, NetworkOperator};
+use crate::text::requests::patch_line;
 
 pub use phase::LivePhase;
 pub use wait::AwaitLivePhase;

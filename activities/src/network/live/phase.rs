@@ -2,9 +2,9 @@
 //! reached when it or a later one shows: a worker that was away for a day misses none.
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{ClusterNetwork, Conditions as _};
 
 use super::super::NetworkPlugin;
-use crate::views::{ClusterNetwork, Conditions as _};
 
 /// The phases of a live migration, in their order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]

@@ -4,18 +4,16 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+use windlass_cluster::views::{ClusterNetwork, ClusterOperator, Conditions as _, View as _};
+use windlass_cluster::{Cluster, PoolName, Snapshot};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind};
 
 use super::super::operator::{NetworkApplied, OPERATOR_LOG};
 use super::super::{CLUSTER, NetworkPlugin};
 use super::phase::{LivePhase, is_in_progress};
 use super::{ANNOTATION, is_annotated};
-use crate::cluster::Cluster;
 use crate::condition::{Concern, Reason, Verdict, pool_rolled_out};
-use crate::ids::PoolName;
-use crate::requests::ASSUMED;
-use crate::snapshot::Snapshot;
-use crate::views::{ClusterNetwork, ClusterOperator, Conditions as _, View as _};
+use crate::text::requests::ASSUMED;
 use crate::wait::{Wait, wait_for};
 
 /// A phase takes from minutes to days.

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_cluster::exec::Purpose;
+use windlass_cluster::views::Node;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
 use super::daemon::{DAEMON, NAMESPACE};
 use super::host::{Found, Host};
 use super::{Boot, HostAccess};
-use crate::cluster::Cluster;
-use crate::exec::Purpose;
-use crate::views::Node;
 
 /// A host whose time has come is told to reboot after so long, for the answer to be heard.
 const AT_ONCE: Duration = Duration::from_secs(10);

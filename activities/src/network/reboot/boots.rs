@@ -3,11 +3,9 @@
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{Node, View as _};
+use windlass_cluster::{Cluster, NodeName, Query, ServerId};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
-
-use crate::cluster::{Cluster, Query};
-use crate::ids::{NodeName, ServerId};
-use crate::views::{Node, View as _};
 
 /// A node and the boot that it is in.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

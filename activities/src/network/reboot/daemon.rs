@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
+use windlass_cluster::exec::{Ended, Exec, Purpose};
+use windlass_cluster::views::{Pod, View as _};
+use windlass_cluster::{Cluster, NodeName, Query};
 use windlass_engine::ActivityError;
-
-use crate::cluster::{Cluster, Query};
-use crate::exec::{Ended, Exec, Purpose};
-use crate::ids::NodeName;
-use crate::views::{Pod, View as _};
 
 /// Where the machine-config daemon lives; its DaemonSet and its container have one name.
 pub(super) const NAMESPACE: &str = "openshift-machine-config-operator";

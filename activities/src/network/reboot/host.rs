@@ -1,12 +1,12 @@
 //! A host, however it is told.
 
+use windlass_cluster::Cluster;
+use windlass_cluster::exec::{Ended, Purpose};
 use windlass_engine::ActivityError;
 
 use super::daemon::Daemon;
 use super::ssh::Login;
 use super::{Boot, HostAccess};
-use crate::cluster::Cluster;
-use crate::exec::{Ended, Purpose};
 
 /// A host that commands are run on.
 pub(super) enum Host<'a> {

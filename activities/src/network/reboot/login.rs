@@ -4,15 +4,14 @@ use std::collections::BTreeMap;
 
 use futures::FutureExt as _;
 use serde::{Deserialize, Serialize};
+use windlass_cluster::command::tail;
+use windlass_cluster::hosts::ssh::Ssh;
+use windlass_cluster::views::Node;
+use windlass_cluster::{Cluster, Failure, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::Boot;
 use super::ssh::BOOT_ID;
-use crate::cluster::{Cluster, Query};
-use crate::command::tail;
-use crate::error::Failure;
-use crate::ssh::Ssh;
-use crate::views::Node;
 
 /// Logs in to every host, by the way in which it is to be told later, and asks it which boot it is in.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

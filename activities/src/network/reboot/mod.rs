@@ -9,21 +9,21 @@ mod boots;
 mod daemon;
 mod host;
 mod login;
-mod looks;
+mod method;
 mod nova;
+mod reachability;
+mod server_status;
 mod servers;
-mod soft;
 mod ssh;
 mod wait;
-mod way;
 
 pub use arm::{ArmReboot, RebootArmed};
 pub use boots::{Boot, Boots, ReadBoots};
 pub use login::{CheckLogins, Logins};
-pub use looks::look_at_hosts;
+pub use method::{HostAccess, RebootWay};
+pub use nova::{RebootServer, ServerRebooted};
+pub use reachability::look_at_hosts;
 pub use servers::{CheckServers, HostServer, HostServers, ReadServers};
-pub use soft::{RebootServer, ServerRebooted};
 pub use wait::{AwaitReboots, Rebooted};
-pub use way::{HostAccess, RebootWay};
 
 pub(super) use daemon::Daemon;

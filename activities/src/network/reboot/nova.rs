@@ -1,70 +1,186 @@
-//! A host's server as Nova shows it, with the reboots that it was told.
+//! A host's server is told to reboot by its cloud, which takes neither a time nor a key by which it would know a request again: so it is
+//! told once, and what became of that is found out from Nova's own list of what was done to the server.
 
-use serde::Deserialize;
-use windlass_engine::ActivityError;
+use std::time::Duration;
 
-use crate::cluster::Cluster;
-use crate::ids::ServerId;
-use crate::openstack::Server;
+use http::Method;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use windlass_cluster::Cluster;
+use windlass_cluster::openstack::{CallFailed, Server};
+use windlass_cluster::views::Node;
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe};
 
-/// What was done to a server, newest first; `os-instance-actions`.
-#[derive(Deserialize)]
-struct Actions {
-    #[serde(rename = "instanceActions")]
-    all: Vec<Action>,
+use super::HostServer;
+use super::server_status::Seen;
+use crate::text::requests::ASSUMED;
+
+/// A request whose answer was lost may still be on its way for so long: the balancers in front of a cloud's services give one up after a
+/// minute or two.
+const ARRIVES_WITHIN: Duration = Duration::from_secs(120);
+
+/// How soon a server is looked at again meanwhile.
+const PAUSE: Duration = Duration::from_secs(10);
+
+/// Has Nova reboot a host's server, softly: its system is asked to go down.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RebootServer {
+    /// The cloud's name in `clouds.yaml`.
+    pub cloud: String,
+    /// The host, and what was known of it before.
+    pub host: HostServer,
 }
 
-/// Something that was done to a server.
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
-pub(super) struct Action {
-    action: String,
-    /// The request that it began with.
-    pub(super) request_id: String,
-    /// When it began, by the cloud's clock.
-    #[serde(default, deserialize_with = "crate::views::nullable")]
-    pub(super) start_time: String,
+/// That a host reboots, or has.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ServerRebooted {
+    /// How that shows.
+    pub evidence: String,
 }
 
-/// A server, and its reboots.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct Seen {
-    pub(super) server: Server,
-    /// The reboots that it was told, newest first.
-    pub(super) reboots: Vec<Action>,
+/// How a host stands to being told.
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum Standing {
+    /// It was told, or has rebooted; how that shows.
+    Told(String),
+    /// It was not, and can be.
+    Idle(String),
+    /// Something is done to its server, which takes no request meanwhile.
+    Busy(String),
+    /// Its server does not run.
+    Off(String),
 }
 
-impl Seen {
-    /// Reads both; `None` if the cloud has no such server.
-    pub(super) async fn of(cluster: &Cluster, cloud: &str, id: &ServerId) -> Result<Option<Self>, ActivityError> {
-        let cloud = cluster.cloud(cloud).await?;
-        // Nova says that it reboots before it writes the request down: whatever is missing here shows in what is read next.
-        let actions = match cloud.look::<Server>(id.as_str(), "os-instance-actions").await {
-            Err(error) if error.code == "not-found" => return Ok(None),
-            outcome => outcome?,
+impl Activity for RebootServer {
+    const NAME: ActivityName = ActivityName::new("reboot-server");
+    const EFFECT: Effect = Effect::Once;
+    type World = Cluster;
+    type Output = ServerRebooted;
+
+    fn summary(&self) -> String {
+        format!("have cloud {} reboot {} once, unless it already has", self.cloud, self.host.node)
+    }
+
+    fn requests(&self) -> Vec<String> {
+        vec![format!("POST servers/{}/action {}", self.host.id, soft())]
+    }
+
+    fn assumed(&self) -> Option<ServerRebooted> {
+        Some(ServerRebooted { evidence: ASSUMED.to_owned() })
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<ServerRebooted, ActivityError> {
+        let (cluster, id) = (cx.world(), &self.host.id);
+        match self.look(cluster).await? {
+            Standing::Told(evidence) => return Ok(ServerRebooted { evidence }),
+            Standing::Idle(_) => {}
+            Standing::Busy(seen) => return Err(ActivityError::transient("server-busy", seen)),
+            Standing::Off(seen) => {
+                let message = format!("{seen}; check `openstack server show {id}`, start the server, then retry");
+                return Err(ActivityError::permanent("server-off", message));
+            }
+        }
+        let cloud = cluster.cloud(&self.cloud).await?;
+        match cloud.change::<Server>(Method::POST, id.as_str(), "action", &soft()).await {
+            Ok(_) => Ok(ServerRebooted { evidence: format!("cloud {} is rebooting server {id}", self.cloud) }),
+            Err(CallFailed::Conflict(said)) => match self.look(cluster).await? {
+                Standing::Told(evidence) => Ok(ServerRebooted { evidence }),
+                Standing::Idle(_) | Standing::Busy(_) | Standing::Off(_) => Err(ActivityError::transient("server-busy", said)),
+            },
+            Err(CallFailed::Other(error)) => Err(error),
+        }
+    }
+
+    async fn probe(&self, cx: ActivityContext<Cluster>) -> Result<Probe<ServerRebooted>, ActivityError> {
+        let until = cx.now().plus(ARRIVES_WITHIN);
+        loop {
+            let is_over = cx.now() >= until;
+            match self.look(cx.world()).await? {
+                Standing::Told(evidence) => {
+                    return Ok(Probe::Happened { output: ServerRebooted { evidence: evidence.clone() }, evidence });
+                }
+                Standing::Idle(seen) | Standing::Off(seen) if is_over => return Ok(Probe::DidNotHappen(seen)),
+                Standing::Busy(seen) if is_over => return Ok(Probe::CannotTell(seen)),
+                Standing::Idle(_) | Standing::Off(_) | Standing::Busy(_) => cx.sleep(PAUSE).await,
+            }
+        }
+    }
+}
+
+fn soft() -> Value {
+    json!({"reboot": {"type": "SOFT"}})
+}
+
+impl RebootServer {
+    async fn look(&self, cluster: &Cluster) -> Result<Standing, ActivityError> {
+        let node = cluster.get::<Node>(None, self.host.node.as_str());
+        let (seen, node) = futures::future::join(Seen::of(cluster, &self.cloud, &self.host.id), node).await;
+        // Once most of the control plane was told, the API is away, and what the cloud says must do.
+        let boot_id = node.ok().flatten().map(|node| node.status.node_info.boot_id);
+        self.judge(boot_id.as_deref(), seen)
+    }
+
+    fn judge(&self, boot_id: Option<&str>, seen: Result<Option<Seen>, ActivityError>) -> Result<Standing, ActivityError> {
+        let HostServer { node, id, reboots, .. } = &self.host;
+        if let Some(now) = boot_id.filter(|now| !now.is_empty() && *now != self.host.boot_id) {
+            return Ok(Standing::Told(format!("{node} has rebooted, its boot ID is now {now}")));
+        }
+        let Some(seen) = seen? else {
+            let message = format!("cloud {} has no server {id}, which was {node}; nothing was changed", self.cloud);
+            return Err(ActivityError::permanent("no-server", message));
         };
-        let actions: Actions = serde_json::from_value(actions).map_err(|error| {
-            ActivityError::permanent("unreadable", format!("the action log of server {id} can't be read: {error}"))
-        })?;
-        let reboots = actions.all.into_iter().filter(|action| action.action == "reboot").collect();
-        let server = cloud.get::<Server>(id.as_str()).await?;
-        Ok(server.map(|server| Self { server, reboots }))
+        if let Some(reboot) = seen.reboots.iter().find(|reboot| !reboots.contains(&reboot.request_id)) {
+            let (request, at) = (&reboot.request_id, &reboot.start_time);
+            return Ok(Standing::Told(format!(
+                "cloud {} has been rebooting server {id} since {at}, by request {request}",
+                self.cloud
+            )));
+        }
+        let (status, task) = (&seen.server.status, &seen.server.task_state);
+        let words = format!("cloud {} has no record of a new reboot of {node}, whose server {id} is {status}", self.cloud);
+        Ok(match task.as_str() {
+            "" if status == "ACTIVE" => Standing::Idle(words),
+            "" if !seen.runs() => Standing::Off(words),
+            _ => Standing::Busy(format!("{words} and busy ({task})")),
+        })
     }
+}
 
-    /// Whether it is being rebooted.
-    pub(super) fn is_rebooting(&self) -> bool {
-        self.server.task_state.starts_with("reboot") || self.server.status.ends_with("REBOOT")
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    /// Whether it runs; one that is being rebooted will.
-    pub(super) fn runs(&self) -> bool {
-        self.server.status == "ACTIVE" || self.is_rebooting()
-    }
-
-    #[cfg(test)]
-    pub(super) fn new(status: &str, task: &str, reboots: &[&str]) -> Self {
-        let reboot =
-            |id: &&str| Action { action: "reboot".to_owned(), request_id: (*id).to_owned(), start_time: "noon".to_owned() };
-        let server = Server { status: status.to_owned(), task_state: task.to_owned(), ..Server::default() };
-        Self { server, reboots: reboots.iter().map(reboot).collect() }
+    /// Seen to fail with: a node that tells no boot taken for one in another.
+    #[test]
+    fn only_a_new_request_or_another_boot_counts_as_told() {
+        let host = HostServer { node: "a".into(), boot_id: "1".to_owned(), id: "s1".into(), reboots: vec!["old".to_owned()] };
+        let reboot = RebootServer { cloud: "prod".to_owned(), host };
+        let check = |boot_id: Option<&str>, seen: Result<Option<Seen>, ActivityError>, expect: &str| {
+            let found = match reboot.judge(boot_id, seen) {
+                Ok(Standing::Told(seen)) => format!("told: {seen}"),
+                Ok(Standing::Idle(_)) => "idle".to_owned(),
+                Ok(Standing::Busy(_)) => "busy".to_owned(),
+                Ok(Standing::Off(_)) => "off".to_owned(),
+                Err(error) => error.code,
+            };
+            assert_eq!(found, expect);
+        };
+        let seen = |status: &str, task: &str, reboots: &[&str]| Ok(Some(Seen::new(status, task, reboots)));
+        let away = || Err(ActivityError::transient("unreachable", "no connection"));
+        let by_request = "told: cloud prod has been rebooting server s1 since noon, by request new";
+        check(Some("1"), seen("ACTIVE", "", &["old"]), "idle");
+        check(None, seen("ACTIVE", "", &["old"]), "idle");
+        check(Some("1"), seen("ACTIVE", "", &["new", "old"]), by_request);
+        check(None, seen("REBOOT", "rebooting", &["new", "old"]), by_request);
+        check(Some("2"), seen("ACTIVE", "", &["old"]), "told: a has rebooted, its boot ID is now 2");
+        check(Some("2"), away(), "told: a has rebooted, its boot ID is now 2");
+        check(Some("1"), away(), "unreachable");
+        // Nova has begun, and has not written it down yet.
+        check(Some("1"), seen("REBOOT", "rebooting", &["old"]), "busy");
+        check(Some("1"), seen("ACTIVE", "image_snapshot", &["old"]), "busy");
+        check(Some("1"), seen("SHUTOFF", "", &["old"]), "off");
+        check(Some("1"), Ok(None), "no-server");
+        // A kubelet that says nothing of its boot has not rebooted by that.
+        check(Some(""), seen("ACTIVE", "", &["old"]), "idle");
     }
 }

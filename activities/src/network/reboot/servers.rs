@@ -2,14 +2,13 @@
 
 use futures::{FutureExt as _, StreamExt as _};
 use serde::{Deserialize, Serialize};
+use windlass_cluster::views::Node;
+use windlass_cluster::{Cluster, NodeName, Query, ServerId};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind};
 
 use super::login::by_cause;
-use super::nova::Seen;
+use super::server_status::Seen;
 use super::{Boot, Boots, Logins};
-use crate::cluster::{Cluster, Query};
-use crate::ids::{NodeName, ServerId};
-use crate::views::Node;
 
 /// So many servers are read at a time: a cloud's services answer a few dozen requests a second.
 const AT_ONCE: usize = 8;

@@ -1,13 +1,13 @@
 //! A host by way of its address, over the system's `ssh`.
 
+use windlass_cluster::exec::{Ended, Purpose};
+use windlass_cluster::hosts::ssh::Ssh;
+use windlass_cluster::views::{Node, View as _};
+use windlass_cluster::{Cluster, Query};
 use windlass_engine::ActivityError;
 
 use super::Boot;
 use super::host::Found;
-use crate::cluster::{Cluster, Query};
-use crate::exec::{Ended, Purpose};
-use crate::ssh::Ssh;
-use crate::views::{Node, View as _};
 
 /// Which boot a host is in, by its kernel: no other host was ever in it.
 pub(super) const BOOT_ID: [&str; 2] = ["cat", "/proc/sys/kernel/random/boot_id"];

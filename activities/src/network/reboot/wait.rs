@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{Conditions as _, Status};
+use windlass_cluster::{Cluster, Snapshot};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::{Boot, looks};
-use crate::cluster::Cluster;
+use super::{Boot, reachability};
 use crate::condition::{Reason, Verdict};
-use crate::requests::ASSUMED;
-use crate::snapshot::Snapshot;
-use crate::views::{Conditions as _, Status};
+use crate::text::requests::ASSUMED;
 use crate::wait::{Wait, wait_for};
 
 /// How many nodes are named in a line.
@@ -58,7 +57,7 @@ impl Activity for AwaitReboots {
         let wait = Wait { outage_budget, alone: true, told_elsewhere: true, ..Wait::default() };
         let seen = tokio::select! {
             seen = wait_for(&cx, wait, |snapshot| self.judge(snapshot)) => seen?,
-            never = looks::tell(&cx, &self, outage_budget) => match never {},
+            never = reachability::tell(&cx, &self, outage_budget) => match never {},
         };
         let boots = self.boots.iter().filter_map(|boot| {
             let node = seen.snapshot.nodes.get(boot.node.as_str())?;

@@ -7,9 +7,8 @@ use std::path::{Path, PathBuf};
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA256};
 use serde::Deserialize;
 use tokio::fs;
+use windlass_cluster::text::hex;
 use windlass_engine::ActivityError;
-
-use crate::ovn::hex;
 
 /// A record's line with its length and hash is some sixty bytes.
 const LONGEST_LINE: u64 = 256;

@@ -2,11 +2,11 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use serde_json::json;
+use windlass_cluster::copies::make_folder;
+use windlass_cluster::testing::{Server, attempt};
+use windlass_cluster::text::hex;
 
 use super::*;
-use crate::copies::make_folder;
-use crate::ovn::hex;
-use crate::testing::{Server, attempt};
 
 fn record(text: &str) -> String {
     let text = format!("{text}\n");

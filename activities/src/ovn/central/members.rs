@@ -2,17 +2,17 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use windlass_cluster::views::{Deployment, View as _};
+use windlass_cluster::{Cluster, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{CONTAINER, NAME as DEPLOYMENT, NODE_IPS, changed, permitted, told};
-use crate::cluster::{Cluster, Patch};
-use crate::machine_health::changed_meanwhile;
 use crate::ovn::label::NodeLabel;
 use crate::ovn::placement::{self, planned_switch, switch_patch};
 use crate::ovn::template::{Told, change_in_words};
 use crate::ovn::{Act, Central, CentralPod, OvnNamespace, list};
-use crate::requests::patch_line;
-use crate::views::{Deployment, View as _};
+use crate::text::requests::patch_line;
+use crate::update::machine_health::changed_meanwhile;
 
 /// Sets `spec.replicas` and `NODE_IPS` of ovn-central in one patch, which restarts its pods one after the other; refuses if either is
 /// neither as it was nor as it shall be, if the quorum guard does not allow a restart, or if the eligible nodes are not the members.

@@ -2,13 +2,12 @@ use std::net::IpAddr;
 
 use kube::Resource as _;
 use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{Pod, View as _};
+use windlass_cluster::{Cluster, NodeName, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::permitted;
-use crate::cluster::{Cluster, Query};
-use crate::ids::NodeName;
 use crate::ovn::{Act, OvnNamespace};
-use crate::views::{Pod, View as _};
 
 /// Deletes every pod of ovn-central on a node that is a member of neither database any more, each by its uid.
 ///

@@ -2,14 +2,14 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{Deployment, Pod, View as _};
+use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{CONTAINER, NAME as DEPLOYMENT, NODE_IPS, changed, told};
-use crate::cluster::{Cluster, Query};
 use crate::ovn::rollout::{Progress, of_deployment, troubles};
 use crate::ovn::template::Told;
 use crate::ovn::{OvnNamespace, list};
-use crate::views::{Deployment, Pod, View as _};
 
 /// A member needs some ten seconds to come back.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(2);
@@ -44,7 +44,7 @@ impl Activity for AwaitCentralRollout {
     }
 
     fn assumed(&self) -> Option<RolledOut> {
-        Some(RolledOut { evidence: crate::requests::ASSUMED.to_owned() })
+        Some(RolledOut { evidence: crate::text::requests::ASSUMED.to_owned() })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<RolledOut, ActivityError> {

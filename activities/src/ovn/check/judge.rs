@@ -3,15 +3,16 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use windlass_cluster::NodeName;
+use windlass_cluster::views::{Conditions as _, Node, Status, View};
+
 use super::super::directory::DatabaseDirectory;
 use super::super::guard::{self, Act};
 use super::super::look::{Look, address_of};
 use super::super::placement::{self, Placement, selects};
 use super::super::{Central, Database, Installation, Installer, Raft, Server, Standing, list};
 use super::{CentralReport, CheckCentral, Leaving, LeavingServer, version};
-use crate::ids::NodeName;
 use crate::parse::find_node;
-use crate::views::{Conditions as _, Node, Status, View};
 
 pub(super) fn judge(check: &CheckCentral, look: &Look, directory: &DatabaseDirectory) -> CentralReport {
     let stages = stages(check, look);

@@ -5,17 +5,16 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{DaemonSet, Pod, View as _};
+use windlass_cluster::{Cluster, NodeName};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
 use super::rollout::Look;
 use super::workload::{Found, Pods};
 use super::{Client, OVN_DB_IPS, Workload, unreadable};
-use crate::cluster::Cluster;
-use crate::ids::NodeName;
 use crate::ovn::central::PodRemoved;
 use crate::ovn::rollout::troubles;
 use crate::ovn::template::Told;
-use crate::views::{DaemonSet, Pod, View as _};
 
 /// OVS on a node is up again within seconds; every look is two lists.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(2);

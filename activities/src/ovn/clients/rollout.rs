@@ -5,14 +5,14 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_cluster::views::{DaemonSet, Deployment, Pod, Status, View as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
 use super::workload::{Found, Pods};
 use super::{Client, OVN_DB_IPS, changed, unreadable};
-use crate::cluster::Cluster;
 use crate::ovn::rollout::{Progress, is_observed, of_daemon_set, of_deployment, troubles};
 use crate::ovn::template::Told;
-use crate::views::{DaemonSet, Deployment, Pod, Status, View as _};
 
 /// A pod needs some seconds to come up.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(2);
@@ -52,7 +52,7 @@ impl Activity for AwaitClient {
     }
 
     fn assumed(&self) -> Option<ClientRolledOut> {
-        Some(ClientRolledOut { evidence: crate::requests::ASSUMED.to_owned(), held_up: false })
+        Some(ClientRolledOut { evidence: crate::text::requests::ASSUMED.to_owned(), held_up: false })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ClientRolledOut, ActivityError> {
@@ -182,7 +182,7 @@ impl Look<'_> {
 
     /// Whether a pod can't come up while a node is not ready: it is there, or finds no other.
     fn is_lost(&self, pod: &Pod) -> bool {
-        let unscheduled = |one: &crate::views::Condition| one.kind == "PodScheduled" && one.status == Status::False;
+        let unscheduled = |one: &windlass_cluster::views::Condition| one.kind == "PodScheduled" && one.status == Status::False;
         let homeless = !self.pods.unready.is_empty() && pod.status.conditions.iter().any(unscheduled);
         homeless || self.pods.is_out_of_reach(pod)
     }

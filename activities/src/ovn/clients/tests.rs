@@ -1,10 +1,10 @@
 use http::Method;
 use serde_json::json;
+use windlass_cluster::testing::{Fault, Server, attempt};
 use windlass_engine::FailureKind;
 
 use super::*;
 use crate::ovn::NAMESPACE;
-use crate::testing::{Fault, Server, attempt};
 
 pub(in crate::ovn::clients) const SETS: &str = "/apis/apps/v1/namespaces/kube-system/daemonsets";
 pub(in crate::ovn::clients) const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/kube-system/deployments";

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use windlass_cluster::views::{Conditions as _, DaemonSet, Deployment, LabelSelector, Node, Pod, PodTemplate, Status, View as _};
+use windlass_cluster::{CallError, Cluster, Patch, Query};
 use windlass_engine::ActivityError;
 
 use super::{Client, Workload};
-use crate::cluster::{Cluster, Patch, Query};
-use crate::error::CallError;
-use crate::requests::patch_line;
-use crate::views::{Conditions as _, DaemonSet, Deployment, LabelSelector, Node, Pod, PodTemplate, Status, View as _};
+use crate::text::requests::patch_line;
 
 /// A workload as it was read.
 pub(super) enum Found {

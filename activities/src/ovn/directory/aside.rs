@@ -2,13 +2,12 @@ use std::fmt::Display;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::exec::Purpose;
+use windlass_cluster::{Cluster, NodeName};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::host::{Host, Place};
 use super::{DatabaseDirectory, HostAccess};
-use crate::cluster::Cluster;
-use crate::exec::Purpose;
-use crate::ids::NodeName;
 use crate::ovn::central::permitted;
 use crate::ovn::{Act, CentralPod, OvnNamespace};
 

@@ -2,17 +2,15 @@
 
 use std::net::IpAddr;
 
+use windlass_cluster::exec::{Ended, Purpose};
+use windlass_cluster::hosts::ssh::Ssh;
+use windlass_cluster::views::Node;
+use windlass_cluster::{Cluster, NodeName};
 use windlass_engine::{ActivityContext, ActivityError};
 
 use super::pod::HostPod;
-use super::ssh;
-use super::{DatabaseDirectory, HostAccess};
-use crate::cluster::Cluster;
-use crate::exec::{Ended, Purpose};
-use crate::ids::NodeName;
+use super::{DatabaseDirectory, HostAccess, ssh};
 use crate::ovn::{Database, OvnNamespace};
-use crate::ssh::Ssh;
-use crate::views::Node;
 
 /// A node whose disk is needed.
 #[derive(Clone, Copy, Debug)]

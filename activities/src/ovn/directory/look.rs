@@ -1,12 +1,11 @@
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::{Cluster, NodeName};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::host::{Host, Place};
 use super::{DatabaseDirectory, HostAccess};
-use crate::cluster::Cluster;
-use crate::ids::NodeName;
 use crate::ovn::OvnNamespace;
 
 /// Lists what a database of an earlier membership left on a node.

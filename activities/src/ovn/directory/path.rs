@@ -5,12 +5,11 @@ use std::fmt;
 use k8s_openapi::api::apps::v1::DeploymentSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
+use windlass_cluster::{Cluster, view};
 use windlass_engine::ActivityError;
 
-use crate::cluster::Cluster;
 use crate::ovn::OvnNamespace;
 use crate::ovn::look::CENTRAL;
-use crate::views::view;
 
 const MOUNT: &str = "/etc/ovn";
 

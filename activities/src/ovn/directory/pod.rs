@@ -5,15 +5,14 @@ use std::time::Duration;
 
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
+use windlass_cluster::exec::{Ended, Exec, Purpose};
+use windlass_cluster::text::hex;
+use windlass_cluster::views::{Pod, View as _};
+use windlass_cluster::{CallError, Cluster};
 use windlass_engine::{ActivityContext, ActivityError};
 
 use super::host::Place;
-use crate::cluster::Cluster;
-use crate::error::CallError;
-use crate::exec::{Ended, Exec, Purpose};
-use crate::ovn::hex;
 use crate::ovn::rollout::troubles;
-use crate::views::{Pod, View as _};
 
 /// The image is on the node already, as a rule; if not, it is pulled, perhaps over a slow line. Shorter than an attempt may take, and
 /// than whatever else ends a pod on a dead node, so that it is this that ends the wait and says why.

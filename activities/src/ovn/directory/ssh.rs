@@ -2,12 +2,12 @@
 
 use std::net::IpAddr;
 
+use windlass_cluster::command::tail;
+use windlass_cluster::exec::Purpose;
+use windlass_cluster::hosts::ssh::Ssh;
 use windlass_engine::ActivityError;
 
 use super::host::Place;
-use crate::command::tail;
-use crate::exec::Purpose;
-use crate::ssh::Ssh;
 
 /// Asks the host for its own addresses: a route or a table of hosts may lead elsewhere.
 pub(super) async fn check(ssh: &Ssh<'_>, place: Place<'_>) -> Result<(), ActivityError> {

@@ -2,12 +2,12 @@ use std::time::Duration;
 
 use kube::Resource as _;
 use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{Pod, View as _};
+use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
 use super::pod::{OURS, RUN};
-use crate::cluster::{Cluster, Query};
 use crate::ovn::OvnNamespace;
-use crate::views::{Pod, View as _};
 
 /// A request that was on its way when its attempt was broken off arrives within seconds.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(2);

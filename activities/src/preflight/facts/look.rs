@@ -1,8 +1,7 @@
 //! Reads that a preflight can do without: what they gave, or why they gave nothing.
 
+use windlass_cluster::{CallError, Failure};
 use windlass_engine::ActivityError;
-
-use crate::error::{CallError, Failure};
 
 /// What an optional read gave.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -5,27 +5,24 @@ mod optional;
 mod patience;
 
 pub use look::Look;
-use patience::patiently;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use windlass_engine::{ActivityContext, ActivityError, Timestamp};
-
-use super::Preflight;
-use crate::cluster::{Cluster, Query};
-use crate::credentials::CredentialsState;
-use crate::error::CallError;
-use crate::lease::Holder;
-use crate::machine_health::health_checks;
-use crate::rbac::Permission;
-use crate::release::Minor;
-use crate::snapshot::membership;
-use crate::views::{
+use windlass_cluster::lease::Holder;
+use windlass_cluster::views::{
     ApiRequestCount, BareMetalHost, Budget, CephCluster, ClusterNetwork, ClusterOperator, ClusterVersion, ConfigMap,
     EtcdOperator, Infrastructure, InstalledOperator, Lease, MachineConfigPool, MachineHealthCheck, Node, NodeHealthCheck,
     PersistentVolume, Pod, Service, SigningRequest, TlsSecret, View as _, VirtualMachineInstance, Webhook,
 };
+use windlass_cluster::{CallError, Cluster, Query, membership};
+use windlass_engine::{ActivityContext, ActivityError, Timestamp};
+
+use super::Preflight;
+use crate::rbac::Permission;
+use crate::update::credentials::CredentialsState;
+use crate::update::machine_health::health_checks;
+use crate::update::release::Minor;
+use patience::patiently;
 
 /// A cluster as it was at one moment.
 #[derive(Clone, Debug, Default)]
@@ -171,7 +168,7 @@ impl Facts {
         }
         let counts = patiently!(cx, cluster.list(&all));
         self.request_counts = self.kept(&["removed-apis"], counts)?;
-        let gates = patiently!(cx, crate::admin_ack::read(cluster));
+        let gates = patiently!(cx, crate::update::admin_ack::read(cluster));
         (self.gates, self.acks) = self.kept(&["acknowledgements"], gates)?;
         Ok(())
     }

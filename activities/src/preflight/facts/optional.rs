@@ -2,22 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use windlass_engine::{Activity, ActivityContext, ActivityError, FailureKind};
-
-use super::{Facts, Look, Replicas, Signed, patiently};
-use crate::cluster::{Cluster, Query};
-use crate::credentials::{CredentialsState, ReadCredentials};
-use crate::error::CallError;
-use crate::health::{HealthProbes, ProbeHealth, PrometheusProbe};
-use crate::lease;
-use crate::node_health::PauseNodeHealthCheck;
-use crate::preflight::Preflight;
-use crate::rbac::{self, Permission};
-use crate::target::CheckDisconnected;
-use crate::views::{
+use windlass_cluster::views::{
     ConfigMap, ContentSourcePolicy, Deployment, DigestMirrorSet, InstalledOperator, MutatingWebhooks, Node, RenderedConfig,
     StatefulSet, ValidatingWebhooks, View, Webhook,
 };
+use windlass_cluster::{CallError, Cluster, Query, lease};
+use windlass_engine::{Activity, ActivityContext, ActivityError, FailureKind};
+
+use super::{Facts, Look, Replicas, Signed, patiently};
+use crate::preflight::Preflight;
+use crate::rbac::{self, Permission};
+use crate::update::credentials::{CredentialsState, ReadCredentials};
+use crate::update::health::{HealthProbes, ProbeHealth, PrometheusProbe};
+use crate::update::node_health::PauseNodeHealthCheck;
+use crate::update::target::CheckDisconnected;
 
 /// A cluster has a handful of rendered configurations in use; each is asked for by name, never listed.
 const RENDERED_LIMIT: usize = 100;

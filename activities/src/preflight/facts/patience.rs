@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
+use windlass_cluster::{CallError, Cluster, classify};
 use windlass_engine::{ActivityContext, ActivityError, FailureKind};
-
-use crate::cluster::Cluster;
-use crate::error::{CallError, classify};
 
 /// An API server that restarts is back within half a minute; past that the attempt ends and its policy decides.
 const TRIES: u32 = 5;

@@ -172,7 +172,7 @@ fn p07_nodes_that_do_not_fit() {
 
 #[test]
 fn p10_p11_room_and_what_is_lost() {
-    let pod = |name: &str, node: &str, owners: serde_json::Value| -> crate::views::Pod {
+    let pod = |name: &str, node: &str, owners: serde_json::Value| -> windlass_cluster::views::Pod {
         of(json!({"metadata": {"name": name, "namespace": "shop", "ownerReferences": owners},
             "spec": {"nodeName": node, "containers": [{"resources": {"requests": {"cpu": "3"}}}],
                 "nodeSelector": {"node-role.kubernetes.io/worker": ""}}, "status": {"phase": "Running"}}))
@@ -215,7 +215,7 @@ fn p10_p11_room_and_what_is_lost() {
 /// upstream: etcd-recent-backup
 #[test]
 fn p12_etcd() {
-    let members = |count: usize| -> Look<crate::views::ConfigMap> {
+    let members = |count: usize| -> Look<windlass_cluster::views::ConfigMap> {
         let data: std::collections::BTreeMap<String, String> = (0..count).map(|n| (n.to_string(), String::new())).collect();
         seen(json!({"data": data}))
     };

@@ -16,7 +16,11 @@ fn p20_p21_p22_releases_and_the_way_to_them() {
     look(
         "images",
         |facts, _| {
-            facts.nodes[0].status.conditions.push(crate::condition::fixtures::condition("DiskPressure", Status::True, "full"));
+            facts.nodes[0].status.conditions.push(windlass_cluster::testing::fixtures::condition(
+                "DiskPressure",
+                Status::True,
+                "full",
+            ));
         },
         "block: node master-0 has disk pressure: full",
     );
@@ -38,9 +42,9 @@ fn p20_p21_p22_releases_and_the_way_to_them() {
     look(
         "path",
         |facts, _| {
-            let refused = crate::views::Condition {
+            let refused = windlass_cluster::views::Condition {
                 reason: "VersionNotFound".to_owned(),
-                ..crate::condition::fixtures::condition("RetrievedUpdates", Status::False, "not in the graph")
+                ..windlass_cluster::testing::fixtures::condition("RetrievedUpdates", Status::False, "not in the graph")
             };
             facts.version.status.conditions.retain(|condition| condition.kind != "RetrievedUpdates");
             facts.version.status.conditions.push(refused);
@@ -79,7 +83,7 @@ fn p22_risks_are_accepted_by_name() {
         "risks",
         |facts, plan| {
             with("False", &[], &["4.17.8"])(facts, plan);
-            plan.releases = vec![crate::condition::fixtures::release("4.17.9")];
+            plan.releases = vec![crate::testing::release("4.17.9")];
         },
         &risk("block", "applies", ""),
     );
@@ -127,7 +131,7 @@ fn p23_p27_p29_others_and_what_they_left() {
         let holder = "laptop-1.a/j1/s1";
         facts.lock = seen(json!({"spec": {"holderIdentity": holder, "renewTime": "2026-03-01T11:59:30Z"}}));
         let (home, journal, start) = ("laptop-1.a".to_owned(), "j1".to_owned(), "s2".to_owned());
-        facts.us = Some(crate::lease::Holder { home, journal, start });
+        facts.us = Some(windlass_cluster::lease::Holder { home, journal, start });
     };
     look("lock", ours, "pass: no other worker holds the cluster's lease");
     look("reconcilers", |_, _| (), "pass: no GitOps tool manages the pools, the ClusterVersion or the health checks");

@@ -1,9 +1,10 @@
 //! What the cluster says against leaving its minor release, in the words of old and new releases.
 
+use windlass_cluster::testing::fixtures::condition;
+use windlass_cluster::views::Condition;
+
 use super::catalogue::look;
 use super::*;
-use crate::condition::fixtures::condition;
-use crate::views::Condition;
 
 fn objection(reason: &str) -> Condition {
     Condition { reason: reason.to_owned(), ..condition("Upgradeable", Status::False, "think first") }
@@ -83,7 +84,7 @@ fn a_patch_release_is_not_judged_by_rules_for_minor_ones() {
         "upgradeable",
         |facts, plan| {
             patch(facts, plan);
-            plan.releases = vec![crate::release::Release::unnamed("registry.example.com/release@sha256:1")];
+            plan.releases = vec![crate::update::release::Release::unnamed("registry.example.com/release@sha256:1")];
         },
         "warn: rejected if this is another minor release (IncompatibleOperatorsInstalled): think first",
     );

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use http::Method;
+use windlass_cluster::testing::{Fault, Server, attempt};
 use windlass_engine::{Activity as _, FailureKind};
 
 use super::*;
-use crate::testing::{Fault, Server, attempt};
 
 async fn run(server: &Server) -> Result<PreflightReport, windlass_engine::ActivityError> {
     let cluster = server.cluster().await;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use chrono::DateTime;
 use serde_json::Value;
-use windlass_activities::lease::{self, Claim, Held, Holder, Taking};
-use windlass_activities::mirror::{ClusterMirror, read_cluster};
-use windlass_activities::{Cluster, Settings};
+use windlass_cluster::lease::{self, Claim, Held, Holder, Taking};
+use windlass_cluster::replica::{ClusterMirror, read_cluster};
+use windlass_cluster::{Cluster, Settings};
 use windlass_engine::mirror::{MirrorCopy, MirrorError, MirrorTarget as _};
 use windlass_engine::{Clock, Event, Json, NewEvent, Record, RunId, Timestamp, TokioClock};
 use windlass_sim::api::Verb;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use tokio::time::Instant;
-use windlass_activities::mirror::{CHUNK_BYTES, MOST_CHUNKS, read_cluster};
 use windlass_activities::rbac::{LEASE, MIRROR};
+use windlass_cluster::replica::{CHUNK_BYTES, MOST_CHUNKS, read_cluster};
 use windlass_engine::mirror::{Held, MirrorError, MirrorTarget as _};
 use windlass_sim::api::Verb;
 use windlass_sim::faults::Effect;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use windlass_activities::mirror::read_cluster;
+use windlass_cluster::replica::read_cluster;
 use windlass_engine::journal::{DiskJournal, Journal as _, JournalOptions};
 use windlass_engine::mirror::{Follower, MirrorState, Selection};
 use windlass_engine::{Clock, RunId, Timestamp, TokioClock};

@@ -2,13 +2,13 @@ use std::sync::Arc;
 
 use http::Method;
 use serde_json::{Value, json};
+use windlass_cluster::testing::{Fault, NODES, Server, attempt};
 use windlass_engine::FailureKind;
 
 use super::super::tests::{SETS, client, ips, put, workload};
 use super::*;
 use crate::ovn::NAMESPACE;
 use crate::ovn::clients::AwaitClient;
-use crate::testing::{Fault, NODES, Server, attempt};
 
 const PODS: &str = "/api/v1/namespaces/kube-system/pods";
 

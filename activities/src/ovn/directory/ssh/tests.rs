@@ -1,12 +1,10 @@
+use windlass_cluster::NodeName;
+use windlass_cluster::testing::{Server, script};
 use windlass_engine::FailureKind;
 
 use super::*;
-use crate::command::tests::script;
-use crate::ids::NodeName;
 use crate::ovn::OvnNamespace;
-use crate::ovn::directory::DatabaseDirectory;
-use crate::ovn::directory::HostAccess;
-use crate::testing::Server;
+use crate::ovn::directory::{DatabaseDirectory, HostAccess};
 
 const RUN: &str = "case $last in *hostname*) echo '172.18.0.5 fd00::5';; *) exit 1;; esac";
 

@@ -1,0 +1,197 @@
+//! Which hosts answer while the API is away, and what their cloud says of them: evidence for a person, which decides nothing.
+
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::{FutureExt as _, StreamExt as _};
+use windlass_cluster::hosts::{Hosts, answers};
+use windlass_cluster::openstack::{Resource as _, Server};
+use windlass_cluster::{ApiState, Cluster};
+use windlass_engine::{ActivityContext, Timestamp};
+
+use super::{AwaitReboots, Boot};
+
+/// The ports that are looked at: of every host, and of those of the control plane.
+const SSH: u16 = 22;
+const API: u16 = 6443;
+
+/// How often at the most: sixty connections are no burden, and what boots takes minutes.
+const EVERY: Duration = Duration::from_secs(30);
+
+/// A host that is up takes a connection in milliseconds, across a continent too.
+const LIMIT: Duration = Duration::from_secs(3);
+
+/// Whoever waits is to hear of the hosts, however long their cloud takes to answer.
+const CLOUD_LIMIT: Duration = Duration::from_secs(10);
+
+/// So many connections are tried at a time.
+const AT_ONCE: usize = 32;
+
+/// How many hosts are named in a line, and how many servers.
+const NAMED: usize = 5;
+
+/// Which ports of a host answered.
+struct Look<'a> {
+    boot: &'a Boot,
+    ssh: bool,
+    api: Option<bool>,
+}
+
+/// Says, for as long as the API server is away, which hosts answer.
+pub(super) async fn tell(cx: &ActivityContext<Cluster>, wait: &AwaitReboots, budget: Duration) -> Infallible {
+    let pictures = cx.world().snapshots();
+    loop {
+        let api = pictures.borrow().api();
+        if let ApiState::Lost { since, error } = api {
+            let cluster = cx.world();
+            let ask = |address, port| cluster.answers(address, port, LIMIT).boxed();
+            let (seen, servers) = futures::future::join(look(&ask, &wait.boots), servers(cluster, wait)).await;
+            // It may be back by now.
+            if matches!(pictures.borrow().api(), ApiState::Lost { .. }) {
+                cx.progress(format!("{}{seen}{servers}; {error}", away(since, cx.now(), budget)));
+            }
+        }
+        cx.sleep(EVERY).await;
+    }
+}
+
+fn away(since: Timestamp, now: Timestamp, budget: Duration) -> String {
+    let minutes = now.since(since).as_secs() / 60;
+    let until = since.plus(budget).to_datetime().format("%H:%M:%SZ");
+    format!("the API server has been unreachable for {minutes} min, waiting until {until}; ")
+}
+
+/// Says which hosts answer, for whoever has no connection to their cluster yet; nothing of a simulated one, which has no hosts.
+pub async fn look_at_hosts(hosts: &Hosts, boots: &[Boot]) -> Option<String> {
+    match hosts {
+        Hosts::Simulated => None,
+        Hosts::Real { .. } => Some(look(&|address, port| answers(address, port, LIMIT).boxed(), boots).await),
+    }
+}
+
+/// Whether a port of a host takes a connection.
+type Ask<'a> = dyn Fn(IpAddr, u16) -> BoxFuture<'a, bool> + Sync + 'a;
+
+async fn look<'a>(ask: &'a Ask<'a>, boots: &'a [Boot]) -> String {
+    let one = |boot: &'a Boot| {
+        async move {
+            let Some(address) = boot.addresses.first().copied() else { return Look { boot, ssh: false, api: None } };
+            let ssh = ask(address, SSH).await;
+            let api = if boot.control_plane { Some(ask(address, API).await) } else { None };
+            Look { boot, ssh, api }
+        }
+        .boxed()
+    };
+    let looks: Vec<_> = boots.iter().filter(|boot| !boot.addresses.is_empty()).map(one).collect();
+    in_words(&futures::stream::iter(looks).buffered(AT_ONCE).collect::<Vec<_>>().await)
+}
+
+/// What the cloud says of the hosts' servers, as the end of a line; nothing if no cloud is known.
+async fn servers(cluster: &Cluster, wait: &AwaitReboots) -> String {
+    let Some(name) = &wait.cloud else { return String::new() };
+    let asked = async { cluster.cloud(name).await?.list::<Server>(&[]).await };
+    match tokio::time::timeout(CLOUD_LIMIT, asked).await {
+        Ok(Ok(servers)) => format!("; cloud {name}: {}", of_servers(&wait.boots, &servers)),
+        Ok(Err(_)) | Err(_) => format!("; cloud {name} does not answer"),
+    }
+}
+
+fn of_servers(boots: &[Boot], servers: &[Server]) -> String {
+    let status = |boot: &Boot| {
+        let id = boot.server.as_ref()?.as_str();
+        Some(servers.iter().find(|server| server.id() == id).map_or("gone", |server| server.status.as_str()))
+    };
+    let all: Vec<(&Boot, &str)> = boots.iter().filter_map(|boot| Some((boot, status(boot)?))).collect();
+    let others: Vec<String> =
+        all.iter().filter(|(_, status)| *status != "ACTIVE").map(|(boot, status)| format!("{} {status}", boot.node)).collect();
+    let words = format!("{} of {} servers ACTIVE", all.len() - others.len(), all.len());
+    if others.is_empty() {
+        return words;
+    }
+    let more = if others.len() > NAMED { ", …" } else { "" };
+    format!("{words}, {}{more}", others.iter().take(NAMED).cloned().collect::<Vec<_>>().join(", "))
+}
+
+fn in_words(looks: &[Look<'_>]) -> String {
+    if looks.is_empty() {
+        return "no host address is known".to_owned();
+    }
+    let silent: Vec<&str> =
+        looks.iter().filter(|look| !look.ssh && look.api != Some(true)).map(|look| look.boot.node.as_str()).collect();
+    if silent.len() == looks.len() {
+        return format!("none of {} hosts answers: they are rebooting, or unreachable from here (is the VPN up?)", looks.len());
+    }
+    let ssh = looks.iter().filter(|look| look.ssh).count();
+    let (all, api) = (looks.iter().filter(|look| look.api.is_some()).count(), looks.iter().filter(|look| look.api == Some(true)));
+    let control_plane = if all > 0 { format!(", {} of {all} on {API}", api.count()) } else { String::new() };
+    let words = format!("{ssh} of {} hosts answer on port {SSH}{control_plane}", looks.len());
+    if silent.is_empty() {
+        return words;
+    }
+    let more = if silent.len() > NAMED { ", …" } else { "" };
+    format!("{words}; not answering: {}{more}", silent.iter().take(NAMED).copied().collect::<Vec<_>>().join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+    use windlass_cluster::testing;
+
+    use super::*;
+
+    fn boot(name: &str, address: [u8; 4], control_plane: bool) -> Boot {
+        Boot { node: name.into(), boot_id: String::new(), addresses: vec![address.into()], control_plane, server: None }
+    }
+
+    /// Seen to fail with: the ports of the control plane looked for on every host; silent hosts not named.
+    #[test]
+    fn what_answers_is_told_in_a_line() {
+        let boots: Vec<Boot> = (0..8_u8).map(|at| boot(&format!("n{at}"), [10, 0, 0, at], at < 3)).collect();
+        let check = |ssh: &[usize], api: &[usize], expect: &str| {
+            let looks = boots.iter().enumerate().map(|(at, boot)| {
+                let api = boot.control_plane.then(|| api.contains(&at));
+                Look { boot, ssh: ssh.contains(&at), api }
+            });
+            assert_eq!(in_words(&looks.collect::<Vec<_>>()), expect);
+        };
+        check(&[0, 1, 4], &[0], "3 of 8 hosts answer on port 22, 1 of 3 on 6443; not answering: n2, n3, n5, n6, n7");
+        check(&[0], &[], "1 of 8 hosts answer on port 22, 0 of 3 on 6443; not answering: n1, n2, n3, n4, n5, …");
+        check(&[0, 1, 2, 3, 4, 5, 6, 7], &[0, 1, 2], "8 of 8 hosts answer on port 22, 3 of 3 on 6443");
+        check(&[], &[], "none of 8 hosts answers: they are rebooting, or unreachable from here (is the VPN up?)");
+    }
+
+    /// Seen to fail with: only servers that are off named.
+    #[test]
+    fn what_the_cloud_says_is_told_in_a_line() {
+        let boots: Vec<Boot> = (0..8_u8)
+            .map(|at| Boot {
+                server: (at > 0).then(|| format!("s{at}").as_str().into()),
+                ..boot(&format!("n{at}"), [10, 0, 0, at], false)
+            })
+            .collect();
+        let check = |statuses: &[&str], expect: &str| {
+            let servers = statuses.iter().enumerate().map(|(at, status)| {
+                let (id, status) = (format!("s{at}"), (*status).to_owned());
+                Server { id, status, ..Server::default() }
+            });
+            assert_eq!(of_servers(&boots, &servers.collect::<Vec<_>>()), expect);
+        };
+        check(&["ERROR"; 1], "0 of 7 servers ACTIVE, n1 gone, n2 gone, n3 gone, n4 gone, n5 gone, …");
+        check(&["ACTIVE"; 12], "7 of 7 servers ACTIVE");
+        let some = ["ACTIVE", "REBOOT", "ACTIVE", "SHUTOFF", "ACTIVE", "ACTIVE", "ACTIVE", "ACTIVE"];
+        check(&some, "5 of 7 servers ACTIVE, n1 REBOOT, n3 SHUTOFF");
+    }
+
+    /// Seen to fail with: a port that nobody listens on said to answer.
+    #[tokio::test]
+    async fn a_port_answers_if_it_takes_a_connection() {
+        let cluster = testing::Server::healthy().cluster_with(Hosts::default()).await;
+        let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+        let at = listener.local_addr().unwrap();
+        assert!(cluster.answers(at.ip(), at.port(), LIMIT).await);
+        drop(listener);
+        assert!(!cluster.answers(at.ip(), at.port(), LIMIT).await);
+    }
+}

@@ -1,0 +1,68 @@
+//! A host's server as Nova shows it, with the reboots that it was told.
+
+use serde::Deserialize;
+use windlass_cluster::openstack::Server;
+use windlass_cluster::{Cluster, ServerId};
+use windlass_engine::ActivityError;
+
+/// What was done to a server, newest first; `os-instance-actions`.
+#[derive(Deserialize)]
+struct Actions {
+    #[serde(rename = "instanceActions")]
+    all: Vec<Action>,
+}
+
+/// Something that was done to a server.
+#[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
+pub(super) struct Action {
+    action: String,
+    /// The request that it began with.
+    pub(super) request_id: String,
+    /// When it began, by the cloud's clock.
+    #[serde(default, deserialize_with = "windlass_cluster::views::nullable")]
+    pub(super) start_time: String,
+}
+
+/// A server, and its reboots.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) struct Seen {
+    pub(super) server: Server,
+    /// The reboots that it was told, newest first.
+    pub(super) reboots: Vec<Action>,
+}
+
+impl Seen {
+    /// Reads both; `None` if the cloud has no such server.
+    pub(super) async fn of(cluster: &Cluster, cloud: &str, id: &ServerId) -> Result<Option<Self>, ActivityError> {
+        let cloud = cluster.cloud(cloud).await?;
+        // Nova says that it reboots before it writes the request down: whatever is missing here shows in what is read next.
+        let actions = match cloud.look::<Server>(id.as_str(), "os-instance-actions").await {
+            Err(error) if error.code == "not-found" => return Ok(None),
+            outcome => outcome?,
+        };
+        let actions: Actions = serde_json::from_value(actions).map_err(|error| {
+            ActivityError::permanent("unreadable", format!("the action log of server {id} can't be read: {error}"))
+        })?;
+        let reboots = actions.all.into_iter().filter(|action| action.action == "reboot").collect();
+        let server = cloud.get::<Server>(id.as_str()).await?;
+        Ok(server.map(|server| Self { server, reboots }))
+    }
+
+    /// Whether it is being rebooted.
+    pub(super) fn is_rebooting(&self) -> bool {
+        self.server.task_state.starts_with("reboot") || self.server.status.ends_with("REBOOT")
+    }
+
+    /// Whether it runs; one that is being rebooted will.
+    pub(super) fn runs(&self) -> bool {
+        self.server.status == "ACTIVE" || self.is_rebooting()
+    }
+
+    #[cfg(test)]
+    pub(super) fn new(status: &str, task: &str, reboots: &[&str]) -> Self {
+        let reboot =
+            |id: &&str| Action { action: "reboot".to_owned(), request_id: (*id).to_owned(), start_time: "noon".to_owned() };
+        let server = Server { status: status.to_owned(), task_state: task.to_owned(), ..Server::default() };
+        Self { server, reboots: reboots.iter().map(reboot).collect() }
+    }
+}

@@ -1,0 +1,5 @@
+//! Helpers for messages and plans.
+
+pub(crate) mod plural;
+pub(crate) mod requests;
+pub(crate) mod spelling;

@@ -1,0 +1,125 @@
+//! Canary waves that an earlier run left: found, and taken over by the run that continues.
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use windlass_cluster::views::{MachineConfigPool, Node, View as _};
+use windlass_cluster::{Cluster, Patch, PoolName, Query};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::dissolve::as_it_is;
+use super::wave::{OWNER, Wave, owner_of};
+use crate::text::requests::patch_line;
+use crate::update::machine_health::changed_meanwhile;
+use crate::update::pool::PoolState;
+
+/// Finds the canary waves whose nodes no run has moved back.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FindLeftWaves {}
+
+impl Activity for FindLeftWaves {
+    const NAME: ActivityName = ActivityName::new("find-left-waves");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = Vec<Wave>;
+
+    fn summary(&self) -> String {
+        "find canary waves left behind by an earlier run".to_owned()
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<Wave>, ActivityError> {
+        let pools: Vec<MachineConfigPool> = cx.world().list(&Query::default()).await?;
+        let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
+        let mut waves: Vec<Wave> = pools.iter().filter_map(|pool| wave_of(pool, &nodes)).collect();
+        waves.sort_by(|a, b| a.pool.cmp(&b.pool));
+        Ok(waves)
+    }
+}
+
+/// The wave that a pool was made for, with its nodes as they are now; none if no run made the pool.
+fn wave_of(pool: &MachineConfigPool, nodes: &[Node]) -> Option<Wave> {
+    pool.annotation(OWNER)?;
+    let name = pool.name().strip_prefix("workerpool-")?.to_owned();
+    let roles = &pool.spec.machine_config_selector.as_ref()?.match_expressions;
+    let source = roles.iter().flat_map(|role| &role.values).find(|role| *role != pool.name())?;
+    let pool_name = PoolName::new(pool.name());
+    let label = Wave::label_of(&pool_name);
+    let inside = nodes.iter().filter(|node| node.has_label(&label)).map(as_it_is).collect();
+    let max_unavailable = pool.spec.max_unavailable.as_ref().map(|_| PoolState::of(pool).max_unavailable);
+    Some(Wave { name, source: PoolName::new(source), pool: pool_name, label, max_unavailable, nodes: inside })
+}
+
+/// Makes the pool of such a wave the run's own, so that it may move the nodes back and delete it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AdoptWave {
+    /// The wave.
+    pub wave: Wave,
+}
+
+/// A wave that was taken over.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct WaveAdopted {
+    /// The run that it belonged to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
+}
+
+impl Activity for AdoptWave {
+    const NAME: ActivityName = ActivityName::new("adopt-wave");
+    const EFFECT: Effect = Effect::Declare;
+    type World = Cluster;
+    type Output = WaveAdopted;
+
+    fn summary(&self) -> String {
+        format!("take over canary pool {}", self.wave.pool)
+    }
+
+    fn requests(&self) -> Vec<String> {
+        vec![patch_line::<MachineConfigPool>(None, self.wave.pool.as_str(), &owned_by("windlass/RUN", None))]
+    }
+
+    fn assumed(&self) -> Option<WaveAdopted> {
+        Some(WaveAdopted { from: None })
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaveAdopted, ActivityError> {
+        let owner = owner_of(cx.attempt().run);
+        let pool: MachineConfigPool = cx.world().must_get(None, self.wave.pool.as_str()).await?;
+        let from = pool.annotation(OWNER).map(str::to_owned);
+        if from.as_deref() != Some(owner.as_str()) {
+            let patch = owned_by(&owner, pool.metadata.resource_version.as_deref());
+            cx.world().patch::<MachineConfigPool>(None, self.wave.pool.as_str(), &patch).await.map_err(changed_meanwhile)?;
+        }
+        Ok(WaveAdopted { from })
+    }
+}
+
+/// Only the pool that was read is taken over: another run may do the same at this moment.
+fn owned_by(owner: &str, version: Option<&str>) -> Patch {
+    let mut metadata = json!({"annotations": {OWNER: owner}});
+    if let Some(version) = version {
+        metadata["resourceVersion"] = json!(version);
+    }
+    Patch::Merge(json!({"metadata": metadata}))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::wave::fixtures::{pool_of, wave};
+    use super::*;
+
+    #[test]
+    fn a_wave_is_recognised_by_the_pool_that_a_run_made_for_it() {
+        let expected = wave();
+        let node = |name: &str, labels: serde_json::Value| -> Node {
+            let rendered = json!({"machineconfiguration.openshift.io/currentConfig": "rendered-worker-r0"});
+            let status = json!({"nodeInfo": {"bootID": "b0"}});
+            let metadata = json!({"name": name, "labels": labels, "annotations": rendered});
+            serde_json::from_value(json!({"metadata": metadata, "status": status})).unwrap()
+        };
+        let nodes = [node("worker-0", json!({expected.label.clone(): ""})), node("worker-1", json!({}))];
+        let mut pool = pool_of(&expected, "windlass/1", "r0", 1);
+        assert_eq!(wave_of(&pool, &nodes), Some(expected));
+        pool.metadata.annotations = None;
+        assert_eq!(wave_of(&pool, &nodes), None);
+    }
+}

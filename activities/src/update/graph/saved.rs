@@ -1,0 +1,142 @@
+//! Graphs that a person saved where the update service can be reached.
+
+use serde_json::{Deserializer, Value};
+use windlass_cluster::encoding::decode;
+use windlass_engine::ActivityError;
+
+use super::{ConditionalEdges, UpdateGraph};
+use crate::update::release::Release;
+
+/// Reads saved graphs as one, and says where it was read.
+pub(crate) async fn read(files: &[String], from: &Release) -> Result<(UpdateGraph, String), ActivityError> {
+    let refuse = |file: &str, why: &str| {
+        let message = format!(
+            "the saved graph {file} {why}; save it with: curl -H 'Accept: application/json' \
+             'https://api.openshift.com/api/upgrades_info/v1/graph?channel=CHANNEL&arch=ARCHITECTURE' -o FILE"
+        );
+        Err(ActivityError::permanent("saved-graph", message))
+    };
+    let mut whole = UpdateGraph::default();
+    for file in files {
+        let bytes = match tokio::fs::read(file).await {
+            Ok(bytes) => bytes,
+            Err(error) => return refuse(file, &format!("can't be read: {error}")),
+        };
+        let graph = match parse(&bytes) {
+            Ok(graph) => graph,
+            Err(why) => return refuse(file, &why),
+        };
+        if let Some(here) = graph.nodes.iter().find(|node| node.version == from.version)
+            && !graph.has(from)
+        {
+            let found = Release { version: here.version.clone(), image: here.payload.clone() };
+            let why = format!(
+                "is for another architecture: it has {} as {}, the cluster runs {}",
+                from.version,
+                found.digest(),
+                from.digest()
+            );
+            return refuse(file, &why);
+        }
+        whole.join(graph);
+    }
+    let source = if files.len() == 1 { "the saved graph" } else { "the saved graphs" };
+    Ok((whole, format!("{source} {}", files.join(", "))))
+}
+
+/// The graph in a file as people save it: with the headers of the answer above it, or in the encoding of PowerShell.
+fn parse(bytes: &[u8]) -> Result<UpdateGraph, String> {
+    let text = decode(bytes).map_err(|error| format!("can't be read: {error}"))?;
+    let begin = text.find('{').ok_or("is not JSON")?;
+    let first = Deserializer::from_str(&text[begin..]).into_iter::<Value>().next();
+    let value = first.ok_or("is not JSON")?.map_err(|error| format!("is incomplete JSON: {error}"))?;
+    if let (Some(kind), Some(said)) = (value["kind"].as_str(), value["value"].as_str()) {
+        return Err(format!("is an error from the update service ({kind}: {said})"));
+    }
+    let graph: UpdateGraph = serde_json::from_value(value).map_err(|error| format!("is not an update graph: {error}"))?;
+    if graph.nodes.is_empty() { Err("has no releases: is the channel's name right?".to_owned()) } else { Ok(graph) }
+}
+
+impl UpdateGraph {
+    /// Takes over what another channel's graph has beyond this one; an edge that both have counts once.
+    fn join(&mut self, other: UpdateGraph) {
+        let places: Vec<usize> = other
+            .nodes
+            .into_iter()
+            .map(|node| {
+                self.index_of(&node.version).unwrap_or_else(|| {
+                    self.nodes.push(node);
+                    self.nodes.len() - 1
+                })
+            })
+            .collect();
+        for (from, to) in other.edges {
+            if let (Some(&from), Some(&to)) = (places.get(from), places.get(to))
+                && !self.edges.contains(&(from, to))
+            {
+                self.edges.push((from, to));
+            }
+        }
+        let known: Vec<_> = self.conditional_edges.iter().flat_map(|group| group.edges.clone()).collect();
+        self.conditional_edges.extend(other.conditional_edges.into_iter().map(|group| {
+            let edges = group.edges.into_iter().filter(|edge| !known.contains(edge)).collect();
+            ConditionalEdges { edges, risks: group.risks }
+        }));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::release;
+
+    const GRAPH: &str = r#"{"version": 1, "nodes": [{"version": "4.16.20", "payload": "registry.example.com/release@sha256:4.16.20"},
+        {"version": "4.17.9", "payload": "registry.example.com/release@sha256:4.17.9"}], "edges": [[0, 1]],
+        "conditionalEdges": [{"edges": [{"from": "4.16.20", "to": "4.17.9"}], "risks": [{"name": "SlowBoot"}]}]}"#;
+
+    #[test]
+    fn a_graph_is_read_as_people_save_it() {
+        let wide: Vec<u8> = GRAPH.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [
+            GRAPH.as_bytes().to_vec(),
+            [b"\xef\xbb\xbf".as_slice(), GRAPH.as_bytes()].concat(),
+            [[0xff, 0xfe].as_slice(), &wide].concat(),
+            format!("HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n\r\n{GRAPH}\r\n").into_bytes(),
+        ] {
+            assert!(parse(&bytes).unwrap().has(&release("4.17.9")));
+        }
+    }
+
+    #[test]
+    fn what_holds_no_graph_says_what_it_holds() {
+        let check = |text: &str, expect: &str| assert_eq!(parse(text.as_bytes()).unwrap_err(), expect);
+        check("<html>log in</html>", "is not JSON");
+        check(
+            r#"{"kind": "invalid_params", "value": "mandatory client parameters missing: channel"}"#,
+            "is an error from the update service (invalid_params: mandatory client parameters missing: channel)",
+        );
+        check(r#"{"nodes": [], "edges": []}"#, "has no releases: is the channel's name right?");
+        assert!(parse(&GRAPH.as_bytes()[..100]).unwrap_err().starts_with("is incomplete JSON"));
+    }
+
+    #[tokio::test]
+    async fn graphs_of_two_channels_are_one_and_another_architecture_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| {
+            let path = dir.path().join(name).display().to_string();
+            std::fs::write(&path, text).unwrap();
+            path
+        };
+        let later = GRAPH.replace("4.17.9", "4.18.3").replace("4.16.20", "4.17.9");
+        let files = [write("one", GRAPH), write("again", GRAPH), write("later", &later)];
+        let (graph, source) = read(&files, &release("4.16.20")).await.unwrap();
+        assert_eq!(source, format!("the saved graphs {}", files.join(", ")));
+        // The edge that two files have still counts as one edge with a risk.
+        assert_eq!(graph.successors(&"4.16.20".parse().unwrap())[0].risks.len(), 1);
+        assert_eq!(graph.successors(&"4.17.9".parse().unwrap()).len(), 1);
+
+        let other = write("other", &GRAPH.replace("sha256:4.16.20", "sha256:arm"));
+        let error = read(&[other], &release("4.16.20")).await.unwrap_err();
+        assert!(error.message.contains("it has 4.16.20 as sha256:arm, the cluster runs sha256:4.16.20"), "{error}");
+    }
+}

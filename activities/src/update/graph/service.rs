@@ -1,0 +1,275 @@
+//! The update service, asked from here as the cluster-version operator asks it from the cluster: through a proxy where one is
+//! set, and with the authorities that the cluster trusts where this machine's are not enough.
+
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::{Request, Uri, header};
+use hyper_util::client::proxy::matcher::Matcher;
+use kube::client::Body;
+use kube::{Client, Config};
+use windlass_cluster::transport::{Source, root_cause};
+use windlass_cluster::views::{ConfigMap, Proxy};
+use windlass_cluster::{Call, Cluster};
+
+use super::{GraphQuery, UpdateGraph};
+use crate::update::health::ask::{Answer, send};
+
+/// The vendor's own update service, asked when the cluster names no other.
+const DEFAULT: &str = "https://api.openshift.com/api/upgrades_info/v1/graph";
+
+/// The graph for clusters whose payload has several architectures.
+const MULTI: &str = "multi";
+
+/// A server that is there takes the connection at once.
+const CONNECT_LIMIT: Duration = Duration::from_secs(5);
+
+/// The service works the graph out for each request.
+const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+
+/// The public certificates that the cluster trusts, and that of its own ingress, behind which a private update service is.
+const AUTHORITIES: (&str, [&str; 2], &str) =
+    ("openshift-config-managed", ["trusted-ca-bundle", "default-ingress-cert"], "ca-bundle.crt");
+
+/// Reads the graph, from the API server itself when that is what the cluster's upstream names (simulated clusters do),
+/// and says where it was read; the error says who could not be asked, and why.
+pub(crate) async fn fetch(
+    cluster: &Cluster,
+    upstream: Option<&str>,
+    query: &GraphQuery<'_>,
+) -> Result<(UpdateGraph, String), String> {
+    let upstream = upstream.filter(|url| !url.is_empty()).unwrap_or(DEFAULT);
+    let url: Uri = upstream.parse().map_err(|error| format!("the update service's address is not valid: {error}"))?;
+    let address = shown(&url);
+    let graph = |architecture: &str| {
+        let path = path_and_query(&url, &query.text(architecture));
+        async {
+            let body = if is_served_by(cluster, &url) {
+                let request = Request::get(path).header(header::ACCEPT, "application/json").body(Vec::new());
+                let call = Call { verb: "get", group: String::new(), resource: "graph".to_owned(), namespace: None, name: None };
+                let request = request.map_err(|error| error.to_string())?;
+                cluster.link.exchange(call, request).await.map_err(|error| error.to_string())
+            } else {
+                ask(cluster, &url, &path).await
+            };
+            let body = body.map_err(|cause| format!("the update service {address} can't be reached from here: {cause}"))?;
+            serde_json::from_slice::<UpdateGraph>(&body)
+                .map_err(|error| format!("the update service {address} did not return an update graph: {error}"))
+        }
+    };
+    let found = graph(&query.architecture).await?;
+    // Up to 4.20 the cluster does not say that its payload has several architectures; the payload's digest does.
+    if query.architecture != MULTI
+        && !found.has(query.from)
+        && let Ok(multi) = graph(MULTI).await
+        && multi.has(query.from)
+    {
+        return Ok((multi, address.clone()));
+    }
+    Ok((found, address.clone()))
+}
+
+fn is_served_by(cluster: &Cluster, url: &Uri) -> bool {
+    match cluster.link.source {
+        Source::Given => true,
+        Source::Kubeconfig(_) => {
+            let server = cluster.link.address.parse::<Uri>().ok();
+            server.is_some_and(|server| server.authority() == url.authority())
+        }
+    }
+}
+
+/// An address without the user, password or query that it may hold.
+fn shown(url: &Uri) -> String {
+    format!("{}{}", base(url), url.path())
+}
+
+fn base(url: &Uri) -> String {
+    let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
+    format!("{}://{}{port}", url.scheme_str().unwrap_or("https"), url.host().unwrap_or_default())
+}
+
+/// What the address asks for already stays.
+fn path_and_query(url: &Uri, query: &str) -> String {
+    let own = url.query().map(|own| format!("{own}&")).unwrap_or_default();
+    format!("{}?{own}{query}", url.path())
+}
+
+/// Asks directly or through each proxy that is set, in this order: the kubeconfig's, the environment's, the cluster's.
+async fn ask(cluster: &Cluster, url: &Uri, path: &str) -> Result<Vec<u8>, String> {
+    let mut trusted = Trusted::default();
+    let mut causes = Vec::new();
+    let mut tried: Vec<Option<Uri>> = Vec::new();
+    for place in [ProxyPlace::Kubeconfig, ProxyPlace::Environment, ProxyPlace::Cluster] {
+        let Some(proxy) = place.proxy(cluster, url).await.filter(|proxy| !tried.contains(proxy)) else { continue };
+        match attempt(cluster, url, path, proxy.as_ref(), &mut trusted).await {
+            Ok(answer) if answer.status.is_success() => return Ok(answer.body),
+            Ok(answer) => return Err(refusal(&answer)),
+            Err(cause) => causes.push(match &proxy {
+                Some(proxy) => format!("{cause} (through the proxy {})", base(proxy)),
+                None => cause,
+            }),
+        }
+        tried.push(proxy);
+    }
+    Err(causes.join("; "))
+}
+
+/// Where a proxy is set.
+#[derive(Clone, Copy)]
+enum ProxyPlace {
+    Kubeconfig,
+    Environment,
+    Cluster,
+}
+
+impl ProxyPlace {
+    /// The proxy that is set here for an address, `Some(None)` for the direct way; none if this place says nothing.
+    async fn proxy(self, cluster: &Cluster, url: &Uri) -> Option<Option<Uri>> {
+        let first = |names: &[&str]| names.iter().find_map(|name| std::env::var(name).ok().filter(|value| !value.is_empty()));
+        let of_environment = match url.scheme_str() {
+            Some("http") => first(&["http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"]),
+            _ => first(&["https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"]),
+        };
+        match self {
+            // The client takes the environment's where the kubeconfig has none.
+            Self::Kubeconfig => {
+                let environment = of_environment.and_then(|proxy| proxy_address(&proxy));
+                cluster.link.proxy.clone().filter(|proxy| Some(proxy) != environment.as_ref()).map(Some)
+            }
+            Self::Environment => {
+                let without = first(&["no_proxy", "NO_PROXY"]).unwrap_or_default();
+                Some(of_environment.and_then(|proxy| unless(&without, &proxy, url)))
+            }
+            Self::Cluster => {
+                let set = cluster.get::<Proxy>(None, "cluster").await.ok().flatten()?.status;
+                let proxy = if url.scheme_str() == Some("http") { set.http_proxy } else { set.https_proxy };
+                unless(&set.no_proxy, &proxy, url).map(Some)
+            }
+        }
+    }
+}
+
+/// The proxy for an address, unless it is one of those that are reached without.
+fn unless(without: &str, proxy: &str, url: &Uri) -> Option<Uri> {
+    Matcher::builder().all(proxy).no(without).build().intercept(url)?;
+    proxy_address(proxy)
+}
+
+/// As curl takes it: without a scheme it speaks HTTP.
+fn proxy_address(text: &str) -> Option<Uri> {
+    let text = text.replacen("socks5h://", "socks5://", 1);
+    let text = if text.contains("://") { text } else { format!("http://{text}") };
+    text.parse().ok()
+}
+
+/// The authorities that the cluster trusts; read once, and only if this machine's are not enough.
+#[derive(Default)]
+struct Trusted(Option<Result<Vec<Vec<u8>>, String>>);
+
+impl Trusted {
+    async fn read(&mut self, cluster: &Cluster) -> Result<Vec<Vec<u8>>, String> {
+        if self.0.is_none() {
+            self.0 = Some(authorities(cluster).await);
+        }
+        self.0.clone().unwrap_or(Ok(Vec::new()))
+    }
+}
+
+async fn authorities(cluster: &Cluster) -> Result<Vec<Vec<u8>>, String> {
+    let (namespace, names, key) = AUTHORITIES;
+    let mut found = Vec::new();
+    for name in names {
+        let map: Option<ConfigMap> = cluster.get(Some(namespace), name).await.map_err(|error| error.to_string())?;
+        found.extend(map.iter().filter_map(|map| map.data.get(key)).flat_map(|pem| certificates(pem)));
+    }
+    Ok(found)
+}
+
+/// The certificates of a PEM text; what is none is passed over.
+fn certificates(pem: &str) -> Vec<Vec<u8>> {
+    let blocks = pem.split("-----BEGIN CERTIFICATE-----").skip(1).filter_map(|rest| rest.split("-----END").next());
+    let decoded = blocks.map(|block| STANDARD.decode(block.split_whitespace().collect::<String>()));
+    decoded.filter_map(Result::ok).collect()
+}
+
+async fn attempt(cluster: &Cluster, url: &Uri, path: &str, proxy: Option<&Uri>, trusted: &mut Trusted) -> Result<Answer, String> {
+    let cause = match exchange(url, path, proxy, None).await {
+        Err(cause) if cause.contains("certificate") => cause,
+        outcome => return outcome,
+    };
+    match trusted.read(cluster).await {
+        Ok(authorities) if authorities.is_empty() => Err(cause),
+        Ok(authorities) => exchange(url, path, proxy, Some(authorities)).await,
+        Err(unread) => Err(format!("{cause}, and the cluster's own CA bundle can't be read: {unread}")),
+    }
+}
+
+/// One request on the same HTTP and TLS stack as the cluster's, without its credentials.
+async fn exchange(url: &Uri, path: &str, proxy: Option<&Uri>, authorities: Option<Vec<Vec<u8>>>) -> Result<Answer, String> {
+    let base = base(url);
+    let mut config = Config::new(base.parse().map_err(|error| format!("{base:?} is not a valid address: {error}"))?);
+    config.default_retry = false;
+    config.connect_timeout = Some(CONNECT_LIMIT);
+    config.proxy_url = proxy.cloned();
+    config.root_cert = authorities;
+    // Reading the machine's certificates blocks.
+    let built = tokio::task::spawn_blocking(move || Client::try_from(config)).await;
+    let client = built.map_err(|error| error.to_string())?.map_err(|error| root_cause(&error))?;
+    let request = Request::get(path).header(header::ACCEPT, "application/json").body(Body::empty());
+    let answer = send(client, request.map_err(|error| error.to_string())?);
+    tokio::time::timeout(ANSWER_LIMIT, answer)
+        .await
+        .unwrap_or_else(|_| Err(format!("no answer within {} s", ANSWER_LIMIT.as_secs())))
+}
+
+/// The service says why in the field `value`.
+fn refusal(answer: &Answer) -> String {
+    let said = serde_json::from_slice::<serde_json::Value>(&answer.body).ok();
+    let said = said.and_then(|said| said["value"].as_str().map(|text| format!(": {text}")));
+    format!("it answered {}{}", answer.status, said.unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn uri(text: &str) -> Uri {
+        text.parse().unwrap()
+    }
+
+    #[test]
+    fn an_address_is_shown_without_secrets_and_keeps_its_own_query() {
+        let url = uri("https://me:secret@osus.example.com:8443/graph?token=secret");
+        assert_eq!(shown(&url), "https://osus.example.com:8443/graph");
+        assert_eq!(path_and_query(&url, "arch=amd64"), "/graph?token=secret&arch=amd64");
+        assert_eq!(path_and_query(&uri("https://osus.example.com/graph"), "arch=amd64"), "/graph?arch=amd64");
+    }
+
+    #[test]
+    fn a_proxy_counts_unless_the_host_is_reached_without() {
+        let url = uri("https://osus.apps.example.com/graph");
+        let check = |without: &str, proxy: &str, expect: Option<&str>| {
+            assert_eq!(
+                unless(without, proxy, &url).map(|proxy| proxy.to_string()).as_deref(),
+                expect,
+                "{proxy} without {without}"
+            );
+        };
+        check("", "http://proxy.example.com:3128", Some("http://proxy.example.com:3128/"));
+        check("", "proxy.example.com:3128", Some("http://proxy.example.com:3128/"));
+        check("", "socks5h://127.0.0.1:1080", Some("socks5://127.0.0.1:1080/"));
+        check(".svc,.apps.example.com,10.0.0.0/16", "proxy.example.com:3128", None);
+        check("", "", None);
+    }
+
+    #[test]
+    fn every_certificate_of_a_bundle_is_read() {
+        let block =
+            |text: &str| format!("# {text}\n-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", STANDARD.encode(text));
+        let bundle =
+            [block("one"), "-----BEGIN CERTIFICATE-----\n???\n-----END CERTIFICATE-----".to_owned(), block("two")].concat();
+        assert_eq!(certificates(&bundle), [b"one".to_vec(), b"two".to_vec()]);
+    }
+}

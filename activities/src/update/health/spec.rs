@@ -1,0 +1,337 @@
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::{PlainHttp, shell};
+
+use super::ask::read_secret;
+use crate::parse::{one_or_many, read_yaml};
+
+/// Each probe is asked at once with all others; more than this is a monitoring system, which has alerts.
+const MOST_PROBES: usize = 50;
+
+/// A check that takes longer belongs into a monitoring system, too.
+const LONGEST_COMMAND_SECONDS: u32 = 600;
+
+const USUAL_COMMAND_SECONDS: u32 = 60;
+
+/// What is asked to learn whether the applications are well.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct HealthProbes {
+    /// The cluster's alerts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prometheus: Option<PrometheusProbe>,
+    /// Addresses that must answer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
+    pub http: Vec<HttpProbe>,
+    /// Commands that must succeed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
+    pub commands: Vec<CommandProbe>,
+}
+
+/// Asks Prometheus, or what speaks like it, for critical alerts that fire.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PrometheusProbe {
+    /// Where its API is, without `/api/v1`.
+    pub url: String,
+    /// The file that holds the bearer token; it is read anew for every question.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token_file: Option<String>,
+    /// The file with the certificates that vouch for the address, in PEM form; the machine's own if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_file: Option<String>,
+    /// Alerts that may fire.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
+    pub allow: Vec<String>,
+}
+
+/// An address that must answer.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct HttpProbe {
+    /// The address; empty if it is in a file.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub url: String,
+    /// The file that holds an address with a secret in it; it is read again for every request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub url_file: Option<String>,
+    /// The status that it must answer with; redirects are not followed.
+    #[serde(default = "ok_status")]
+    pub expect_status: u16,
+    /// What the answer must contain.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub contains: Option<String>,
+    /// The file with the certificates that vouch for the address, in PEM form; the machine's own if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_file: Option<String>,
+}
+
+/// A command that must end with success; no shell is involved.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CommandProbe {
+    /// The program, looked for as a shell would.
+    pub program: String,
+    /// Its arguments; they stand in the journal, so no secret may be among them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
+    pub args: Vec<String>,
+    /// When it is killed, with all it started.
+    #[serde(default = "usual_command_seconds")]
+    pub timeout_seconds: u32,
+}
+
+fn ok_status() -> u16 {
+    200
+}
+
+fn usual_command_seconds() -> u32 {
+    USUAL_COMMAND_SECONDS
+}
+
+/// What a file of probes may have.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ProbesFile {
+    #[serde(default)]
+    prometheus: Option<PrometheusProbe>,
+    #[serde(default, deserialize_with = "one_or_many")]
+    http: Vec<HttpProbe>,
+    #[serde(default, deserialize_with = "one_or_many")]
+    commands: Vec<CommandProbe>,
+    #[serde(default)]
+    probes: Option<HealthProbes>,
+}
+
+impl HealthProbes {
+    /// Reads a file, in the form that docs/canary.md shows, and checks it. The probes may stand under `probes`, as they do in a
+    /// canary file.
+    pub fn parse(yaml: &str) -> Result<Self, String> {
+        let is_blank = yaml.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#'));
+        let ProbesFile { prometheus, http, commands, probes } = if is_blank { ProbesFile::default() } else { read_yaml(yaml)? };
+        let beside = Self { prometheus, http, commands };
+        let probes = match probes {
+            Some(_) if !beside.is_empty() => {
+                return Err("it has probes under `probes` and beside it; keep them in one place".to_owned());
+            }
+            Some(probes) => probes,
+            None => beside,
+        };
+        if probes.is_empty() {
+            return Err("there are no probes in it; add prometheus, http or commands, or leave --probes out".to_owned());
+        }
+        probes.check()?;
+        Ok(probes)
+    }
+
+    /// Refuses programs that this machine does not have, which would otherwise be found out in the night.
+    pub fn check_programs(&self) -> Result<(), String> {
+        self.commands.iter().try_for_each(CommandProbe::check_program)
+    }
+
+    /// Refuses probes that would send a token or a secret address unencrypted, or whose address can't be read.
+    pub fn check_transport(&self, allowed: &PlainHttp) -> Result<(), String> {
+        let with_token = self.prometheus.iter().filter(|probe| probe.token_file.is_some()).map(|probe| Ok(probe.url.clone()));
+        let secret = self.http.iter().filter(|probe| probe.url_file.is_some()).map(HttpProbe::address);
+        with_token.chain(secret).try_for_each(|address| allowed.check(&address?))
+    }
+
+    /// What the probes run, read and contact from this machine, one line each.
+    pub fn local_uses(&self) -> Vec<String> {
+        let trusting =
+            |file: &Option<String>| file.as_ref().map(|file| format!(", trusting {}", shell::quote(file))).unwrap_or_default();
+        let alerts = self.prometheus.iter().map(|probe| match &probe.token_file {
+            Some(file) => format!("send the token in {} to {}{}", shell::quote(file), probe.url, trusting(&probe.ca_file)),
+            None => format!("request {}{}", probe.url, trusting(&probe.ca_file)),
+        });
+        let requests = self.http.iter().map(|probe| format!("request {}{}", probe.name(), trusting(&probe.ca_file)));
+        let commands =
+            self.commands.iter().map(|probe| format!("run {}", shell::join([&probe.program].into_iter().chain(&probe.args))));
+        commands.chain(alerts).chain(requests).collect()
+    }
+
+    /// Whether there is nothing to ask.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The same probes on a simulated cluster: its own alerts are asked, and nothing outside of it.
+    #[must_use]
+    pub fn simulated(&self) -> Self {
+        let prometheus = self.prometheus.as_ref().map(|probe| PrometheusProbe {
+            url: "http://simulated/prometheus".to_owned(),
+            token_file: None,
+            ca_file: None,
+            allow: probe.allow.clone(),
+        });
+        Self { prometheus, ..Self::default() }
+    }
+
+    /// Refuses what can be seen to be wrong without asking anybody.
+    pub fn check(&self) -> Result<(), String> {
+        if self.http.len() + self.commands.len() > MOST_PROBES {
+            return Err(format!("there are more than {MOST_PROBES} probes"));
+        }
+        if let Some(probe) = &self.prometheus {
+            check_url(&probe.url)?;
+        }
+        for probe in &self.http {
+            match (probe.url.as_str(), &probe.url_file) {
+                ("", Some(_)) => {}
+                ("", None) | (_, Some(_)) => return Err("an http probe needs either url or url_file".to_owned()),
+                (url, None) => check_url(url)?,
+            }
+            if !(100..600).contains(&probe.expect_status) {
+                return Err(format!("{} can never answer with status {}", probe.name(), probe.expect_status));
+            }
+        }
+        for probe in &self.commands {
+            if probe.program.trim().is_empty() {
+                return Err("a command probe names no program".to_owned());
+            }
+            if !(1..=LONGEST_COMMAND_SECONDS).contains(&probe.timeout_seconds) {
+                let seconds = probe.timeout_seconds;
+                return Err(format!(
+                    "probe {}: timeout_seconds must be 1 to {LONGEST_COMMAND_SECONDS}, not {seconds}",
+                    probe.program
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl HttpProbe {
+    /// What it is called in plans and histories.
+    pub(super) fn name(&self) -> String {
+        self.url_file.as_ref().map_or_else(|| self.url.clone(), |file| format!("the address in {}", shell::quote(file)))
+    }
+
+    pub(super) fn address(&self) -> Result<String, String> {
+        let Some(file) = &self.url_file else { return Ok(self.url.clone()) };
+        let url = read_secret(file, "address")?;
+        check_url(&url).map_err(|_| format!("the address in {file} is not valid; write https://host/path, without a user"))?;
+        Ok(url)
+    }
+}
+
+impl CommandProbe {
+    fn check_program(&self) -> Result<(), String> {
+        let program = self.program.trim();
+        if is_there(program) {
+            return Ok(());
+        }
+        match program.split_once(char::is_whitespace) {
+            Some((first, arguments)) if is_there(first) => {
+                let arguments = arguments.split_whitespace().collect::<Vec<_>>().join(", ");
+                Err(format!("probe {program:?} has its arguments in `program`; write {{program: {first}, args: [{arguments}]}}"))
+            }
+            Some(_) | None => {
+                Err(format!("probe {program:?}: this machine has no such program; install it, or correct its path"))
+            }
+        }
+    }
+}
+
+/// Whether a program can be started: by its path, or from a folder of `$PATH`.
+fn is_there(program: &str) -> bool {
+    let can_run = |path: &Path| path.metadata().is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o111 != 0);
+    if program.contains('/') {
+        return can_run(Path::new(program));
+    }
+    std::env::var_os("PATH").is_some_and(|path| std::env::split_paths(&path).any(|folder| can_run(&folder.join(program))))
+}
+
+/// The error does not repeat the address where it may hold a password.
+fn check_url(text: &str) -> Result<(), String> {
+    let url: http::Uri = text.parse().map_err(|error| format!("{text:?} is not an address: {error}"))?;
+    let Some(authority) = url.authority() else {
+        return Err(format!("{text:?} is not a complete address; write https://host/path"));
+    };
+    if authority.as_str().contains('@') {
+        let host = authority.host();
+        return Err(format!(
+            "the address at {host} contains a password, which would end up in the journal; remove it (prometheus has token_file)"
+        ));
+    }
+    match url.scheme_str() {
+        Some("http" | "https") => Ok(()),
+        Some(_) | None => Err(format!("{text:?} is neither an http nor an https address")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn http(url: &str, expect_status: u16) -> HealthProbes {
+        let probe = HttpProbe { url: url.to_owned(), url_file: None, expect_status, contains: None, ca_file: None };
+        HealthProbes { http: vec![probe], ..HealthProbes::default() }
+    }
+
+    fn command(program: &str, timeout_seconds: u32) -> HealthProbes {
+        let probe = CommandProbe { program: program.to_owned(), args: Vec::new(), timeout_seconds };
+        HealthProbes { commands: vec![probe], ..HealthProbes::default() }
+    }
+
+    #[test]
+    fn what_could_never_be_well_is_refused() {
+        let check = |probes: &HealthProbes, expect: &str| {
+            let problem = probes.check().err().unwrap_or_default();
+            assert!(problem.contains(expect) && problem.is_empty() == expect.is_empty(), "{problem}");
+        };
+        check(&HealthProbes::default(), "");
+        check(&http("https://shop.example.com/healthz?deep=1", 204), "");
+        check(&http("shop.example.com", 200), "neither an http");
+        check(&http("/healthz", 200), "not a complete address");
+        check(&http("ftp://shop.example.com/", 200), "neither an http");
+        check(&http("https://shop.example.com/", 42), "can never answer with status 42");
+        check(&command(" ", 5), "names no program");
+        check(&command("true", 0), "not 0");
+        check(&command("true", 601), "not 601");
+        check(
+            &HealthProbes { commands: vec![command("true", 5).commands[0].clone(); 51], ..HealthProbes::default() },
+            "more than 50",
+        );
+    }
+
+    #[test]
+    fn a_file_without_probes_is_refused() {
+        for text in ["# commands:\n# - {program: /bin/true}\n", "", "commands:\n", "{}", "probes:\n", "probes: {http: []}"] {
+            let problem = HealthProbes::parse(text).unwrap_err();
+            assert_eq!(problem, "there are no probes in it; add prometheus, http or commands, or leave --probes out", "{text}");
+        }
+    }
+
+    #[test]
+    fn probes_are_taken_from_under_their_heading() {
+        let plain = HealthProbes::parse("commands:\n- {program: 'true', args: [--all]}\n").unwrap();
+        assert_eq!(HealthProbes::parse("probes:\n  commands:\n  - {program: 'true', args: [--all]}\n").as_ref(), Ok(&plain));
+        assert_eq!(HealthProbes::parse("commands: {program: 'true', args: --all}").as_ref(), Ok(&plain));
+        let both = HealthProbes::parse("probes: {commands: {program: a}}\ncommands: {program: b}").unwrap_err();
+        assert!(both.contains("keep them in one place"), "{both}");
+    }
+
+    #[test]
+    fn a_program_that_is_not_there_is_found_before_it_is_needed() {
+        let check = |program: &str, expect: Result<(), &str>| {
+            assert_eq!(command(program, 5).check_programs(), expect.map_err(str::to_owned), "{program}");
+        };
+        check("/bin/sh", Ok(()));
+        check("sh", Ok(()));
+        check(
+            "/nonexistent/check",
+            Err("probe \"/nonexistent/check\": this machine has no such program; install it, or correct its path"),
+        );
+        check("/bin", Err("probe \"/bin\": this machine has no such program; install it, or correct its path"));
+        let apart = "probe \"/bin/sh --all -x\" has its arguments in `program`; write {program: /bin/sh, args: [--all, -x]}";
+        check("/bin/sh --all -x", Err(apart));
+    }
+
+    #[test]
+    fn a_password_in_an_address_is_refused_and_not_repeated() {
+        let problem = http("https://bob:hunter2@shop.example.com/", 200).check().unwrap_err();
+        assert!(problem.contains("shop.example.com") && !problem.contains("hunter2"), "{problem}");
+    }
+}

@@ -1,0 +1,27 @@
+//! OpenShift updates.
+//!
+//! In the order of an EUS-to-EUS update: [`release`] pins both hops along the update [`graph`],
+//! [`channel`] selects the channel, [`machine_health`] and [`pool`] pause remediation and workers,
+//! [`control_plane`] requests each hop, [`admin_ack`] records acknowledgements between the hops,
+//! and [`verify`] checks the result.
+
+pub mod admin_ack;
+pub mod canary;
+pub mod channel;
+pub mod control_plane;
+pub mod credentials;
+pub mod deadline;
+pub mod estimate;
+pub mod graph;
+pub mod health;
+pub(crate) mod image_mode;
+pub mod inventory;
+pub mod machine_health;
+pub mod node_health;
+pub mod pool;
+pub mod release;
+pub mod target;
+pub mod verify;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,201 @@
+//! medik8s' NodeHealthChecks: paused while nodes reboot, or they reset nodes that boot slowly.
+//!
+//! Anybody may ask for a pause with an entry in `spec.pauseRequests`; ours names the run, and only ours is taken out again.
+
+use semver::Version;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use windlass_cluster::views::{InstalledOperator, NodeHealthCheck, View as _};
+use windlass_cluster::{CallError, Cluster, HealthCheckName, Patch, Query};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use crate::rbac::{Permission, on};
+use crate::text::requests::{ASSUMED, patch_line};
+use crate::update::machine_health::{HealthCheckResumed, is_ours, owner_of};
+
+/// Lists the node health checks that a rolling reboot would upset.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ListNodeHealthChecks {}
+
+/// One node health check.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct NodeHealthCheckState {
+    /// Its name.
+    pub name: HealthCheckName,
+    /// Who asks for a pause.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pause_requests: Vec<String>,
+    /// Whether it leaves nodes alone by itself while they take a new configuration.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub spares_updates: bool,
+}
+
+impl NodeHealthCheckState {
+    pub(crate) fn of(check: &NodeHealthCheck, operator: Option<&Version>) -> Self {
+        Self {
+            name: HealthCheckName::new(check.name()),
+            pause_requests: check.spec.pause_requests.clone(),
+            spares_updates: operator.is_some_and(|version| *version >= SPARES_UPDATES_SINCE),
+        }
+    }
+
+    /// Whether a run of ours asks for a pause.
+    pub fn is_paused_by_us(&self) -> bool {
+        self.pause_requests.iter().any(|request| is_ours(request))
+    }
+}
+
+impl Activity for ListNodeHealthChecks {
+    const NAME: ActivityName = ActivityName::new("list-node-health-checks");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = Vec<NodeHealthCheckState>;
+
+    fn summary(&self) -> String {
+        "list the node health checks".to_owned()
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<NodeHealthCheckState>, ActivityError> {
+        let checks = match cx.world().list_if_served::<NodeHealthCheck>(&Query::default()).await {
+            // A role that was granted before this was asked for; without it the checks stay as they are.
+            Err(error) if error.is_forbidden() => Vec::new(),
+            outcome => outcome?,
+        };
+        let operator = if checks.is_empty() { None } else { operator_version(cx.world()).await? };
+        let mut checks: Vec<_> = checks.iter().map(|check| NodeHealthCheckState::of(check, operator.as_ref())).collect();
+        checks.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(checks)
+    }
+}
+
+/// The first version of the operator that spares nodes whose configuration is not the one they are to have. Earlier ones only
+/// look whether the control plane is being updated.
+const SPARES_UPDATES_SINCE: Version = Version::new(0, 10, 0);
+
+/// The version of the operator; none if it can't be told, and then it is taken for an early one.
+async fn operator_version(cluster: &Cluster) -> Result<Option<Version>, ActivityError> {
+    let originals = Query { labels: Some("!olm.copiedFrom".to_owned()), ..Query::default() };
+    match cluster.list_metadata::<InstalledOperator>(&originals).await {
+        Ok(installed) => Ok(version_among(&installed)),
+        Err(error) if error.is_forbidden() || error.is_not_found() => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub(crate) fn version_among(installed: &[InstalledOperator]) -> Option<Version> {
+    installed.iter().find_map(|operator| operator.name().strip_prefix("node-healthcheck-operator.v")?.parse().ok())
+}
+
+/// Asks a node health check, in the name of the run, to start no remediation.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PauseNodeHealthCheck {
+    /// Which.
+    pub name: HealthCheckName,
+}
+
+/// A node health check that is paused.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct NodeHealthCheckPaused {
+    /// Which.
+    pub name: HealthCheckName,
+    /// Everybody who asks for the pause.
+    pub pause_requests: Vec<String>,
+}
+
+impl Activity for PauseNodeHealthCheck {
+    const NAME: ActivityName = ActivityName::new("pause-node-health-check");
+    const EFFECT: Effect = Effect::Declare;
+    type World = Cluster;
+    type Output = NodeHealthCheckPaused;
+
+    fn summary(&self) -> String {
+        format!("pause node health check {}", self.name)
+    }
+
+    fn requests(&self) -> Vec<String> {
+        vec![patch_line::<NodeHealthCheck>(None, self.name.as_str(), &requesting(&["windlass/RUN".to_owned()], None))]
+    }
+
+    fn assumed(&self) -> Option<NodeHealthCheckPaused> {
+        Some(NodeHealthCheckPaused { name: self.name.clone(), pause_requests: vec![ASSUMED.to_owned()] })
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<NodeHealthCheckPaused, ActivityError> {
+        let owner = owner_of(cx.attempt().run);
+        let check: NodeHealthCheck = cx.world().must_get(None, self.name.as_str()).await?;
+        let mut requests = check.spec.pause_requests.clone();
+        if !requests.contains(&owner) {
+            // What an ended run of ours left goes on as this run's.
+            requests.retain(|request| !is_ours(request));
+            requests.push(owner);
+            write(cx.world(), &check, &requests).await?;
+        }
+        Ok(NodeHealthCheckPaused { name: self.name, pause_requests: requests })
+    }
+}
+
+async fn write(cluster: &Cluster, check: &NodeHealthCheck, requests: &[String]) -> Result<(), CallError> {
+    let patch = requesting(requests, check.metadata.resource_version.as_deref());
+    cluster.patch::<NodeHealthCheck>(None, check.name(), &patch).await.map(drop)
+}
+
+/// A list is written as a whole, hence the version: what another one asks for meanwhile must not be lost.
+fn requesting(requests: &[String], resource_version: Option<&str>) -> Patch {
+    let requests = if requests.is_empty() { json!(null) } else { json!(requests) };
+    Patch::Merge(json!({"metadata": {"resourceVersion": resource_version}, "spec": {"pauseRequests": requests}}))
+}
+
+/// Takes back the run's own request for a pause.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ResumeNodeHealthCheck {
+    /// Which.
+    pub name: HealthCheckName,
+}
+
+impl Activity for ResumeNodeHealthCheck {
+    const NAME: ActivityName = ActivityName::new("resume-node-health-check");
+    const EFFECT: Effect = Effect::Declare;
+    type World = Cluster;
+    type Output = HealthCheckResumed;
+
+    fn summary(&self) -> String {
+        format!("resume node health check {}", self.name)
+    }
+
+    fn requests(&self) -> Vec<String> {
+        vec![patch_line::<NodeHealthCheck>(None, self.name.as_str(), &requesting(&[], None))]
+    }
+
+    fn assumed(&self) -> Option<HealthCheckResumed> {
+        Some(HealthCheckResumed::Resumed)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<HealthCheckResumed, ActivityError> {
+        let owner = owner_of(cx.attempt().run);
+        let found: Option<NodeHealthCheck> = cx.world().get(None, self.name.as_str()).await?;
+        let Some(check) = found else { return Ok(HealthCheckResumed::Gone) };
+        let (own, others): (Vec<String>, Vec<String>) =
+            check.spec.pause_requests.iter().cloned().partition(|request| *request == owner);
+        if !own.is_empty() {
+            write(cx.world(), &check, &others).await?;
+        }
+        Ok(match (others.is_empty(), own.is_empty()) {
+            (false, _) => HealthCheckResumed::PausedByOther { paused_by: others.join(", ") },
+            (true, true) => HealthCheckResumed::AlreadyActive,
+            (true, false) => HealthCheckResumed::Resumed,
+        })
+    }
+}
+
+const GROUP: &str = "remediation.medik8s.io";
+const CHECKS: &str = "nodehealthchecks";
+const HOLD: [Permission; 2] = [on("get", GROUP, CHECKS), on("patch", GROUP, CHECKS)];
+
+/// What an activity of this family needs.
+pub(crate) fn needed_by(activity: &str) -> Option<Vec<Permission>> {
+    let is = |name: ActivityName| name.as_str() == activity;
+    if is(ListNodeHealthChecks::NAME) {
+        return Some(vec![on("list", GROUP, CHECKS), on("list", "operators.coreos.com", "clusterserviceversions")]);
+    }
+    (is(PauseNodeHealthCheck::NAME) || is(ResumeNodeHealthCheck::NAME)).then(|| HOLD.to_vec())
+}

@@ -1,0 +1,244 @@
+//! Resolving a wish to one release, pinned by digest.
+
+use std::fmt;
+use std::str::FromStr;
+
+use semver::Version;
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::{ClusterVersion, MachineConfigPool, Status};
+use windlass_cluster::{Channel, Cluster, Query};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::choose::choose;
+use super::offers;
+use crate::update::channel::refuse_unoffered;
+use crate::update::pool::PoolState;
+use crate::update::release::{OWN_LIST, Release, present};
+
+/// How a person names the release to update to.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Wanted {
+    /// The newest that the channel offers from where the cluster is.
+    Newest,
+    /// This version.
+    Version(Version),
+    /// This image, `repository@sha256:…`: for clusters that no update service can be read from.
+    Digest(String),
+}
+
+impl FromStr for Wanted {
+    type Err = String;
+
+    /// Reads `newest`, `4.17.9` or `repository@sha256:…`.
+    fn from_str(text: &str) -> Result<Self, String> {
+        if matches!(text, "newest" | "latest") {
+            return Ok(Self::Newest);
+        }
+        if text.contains('/') || text.contains('@') {
+            return check_pullspec(text).map(|()| Self::Digest(text.to_owned()));
+        }
+        let hint = "write newest, a version such as 4.17.9, or an image by digest such as registry.example.com/ocp@sha256:…";
+        text.parse().map(Self::Version).map_err(|error| format!("{text:?} is not a release ({error}); {hint}"))
+    }
+}
+
+impl fmt::Display for Wanted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Newest => f.write_str("the newest release"),
+            Self::Version(version) => version.fmt(f),
+            Self::Digest(image) => f.write_str(image),
+        }
+    }
+}
+
+/// A tag may be moved between the plan and the update; only a digest names one image.
+pub(super) fn check_pullspec(image: &str) -> Result<(), String> {
+    let digest = image.split_once("@sha256:").filter(|(repository, _)| !repository.is_empty()).map(|(_, digest)| digest);
+    if digest.is_some_and(|digest| digest.len() == 64 && digest.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))) {
+        return Ok(());
+    }
+    Err(format!(
+        "{image:?} is not an image with a digest; write REPOSITORY@sha256: and 64 hexadecimal digits, which `oc adm release \
+         info IMAGE -o jsonpath={{.digest}}` prints"
+    ))
+}
+
+/// Finds the release that is meant, of the present minor or the next, and what is known to go wrong with it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ResolveTarget {
+    /// The channel whose updates count; the cluster's own if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub channel: Option<Channel>,
+    /// Which release.
+    pub wanted: Wanted,
+    /// Risks that a person accepted by name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accept_risks: Vec<String>,
+    /// Another update server to ask; the cluster's own if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upstream: Option<String>,
+    /// Files with saved graphs, read instead of asking.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub graphs: Vec<String>,
+}
+
+/// The release that is meant.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Target {
+    /// The release that the cluster has.
+    pub from: Release,
+    /// The release to update to; its version reads `0.0.0` if only the digest is known.
+    pub release: Release,
+    /// The channel whose updates counted, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub channel: Option<Channel>,
+    /// What is known to go wrong with this update on some clusters.
+    pub risks: Vec<Risk>,
+    /// Where the updates were read: an update server's address, or the cluster's own list.
+    pub source: String,
+    /// What a person should know about the choice.
+    pub notes: Vec<String>,
+    /// Whether no list of updates could be read at all.
+    pub disconnected: bool,
+}
+
+/// A known problem of an update.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Risk {
+    /// Its name, by which it is accepted.
+    pub name: String,
+    /// What happens.
+    pub message: String,
+    /// Where it is described.
+    pub url: String,
+    /// Whether the cluster recommends the update in spite of it: true, false, or unknown while nobody could judge.
+    pub state: Status,
+    /// Whether a person accepted it by name.
+    pub accepted: bool,
+}
+
+impl Risk {
+    /// Whether the update must not be asked for because of it.
+    pub fn blocks(&self) -> bool {
+        self.state != Status::True && !self.accepted
+    }
+}
+
+impl fmt::Display for Risk {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let state = match self.state {
+            Status::True => "does not concern this cluster",
+            Status::False => "concerns this cluster",
+            Status::Unknown => "could not be evaluated",
+        };
+        write!(f, "{} ({state}): {}", self.name, self.message.trim())?;
+        if self.url.is_empty() { Ok(()) } else { write!(f, " {}", self.url) }
+    }
+}
+
+impl Activity for ResolveTarget {
+    const NAME: ActivityName = ActivityName::new("resolve-target");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = Target;
+
+    fn summary(&self) -> String {
+        match &self.channel {
+            Some(channel) => format!("resolve {} in channel {channel}", self.wanted),
+            None => format!("resolve {}", self.wanted),
+        }
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Target, ActivityError> {
+        let version: ClusterVersion = cx.world().must_get(None, "version").await?;
+        let from = present(&version)?;
+        let own = Some(version.spec.channel.as_str()).filter(|name| !name.is_empty()).map(Channel::from);
+        let channel = self.channel.or(own);
+        if let Some(channel) = &channel {
+            refuse_unoffered(&version, channel)?;
+        }
+        let market = offers::read(cx.world(), &version, &from, channel.as_ref(), self.upstream.as_deref(), &self.graphs).await?;
+        let mut choice = match choose(&from, &self.wanted, &market, &self.accept_risks) {
+            Err(error) if NOTHING_NEW.contains(&error.code.as_str()) && pools_wait(cx.world()).await? => {
+                return Ok(only_pools(from));
+            }
+            choice => choice?,
+        };
+        choice.notes.extend(under_way(&version));
+        Ok(Target {
+            from,
+            release: choice.release,
+            channel,
+            risks: choice.risks,
+            disconnected: market.unread.is_some(),
+            source: market.source,
+            notes: choice.notes,
+        })
+    }
+}
+
+/// The refusals that say that the control plane is where it is to go.
+const NOTHING_NEW: [&str; 2] = ["already-there", "no-update"];
+
+/// Whether an update was stopped before every pool was unpaused.
+async fn pools_wait(cluster: &Cluster) -> Result<bool, ActivityError> {
+    let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
+    Ok(pools.iter().any(|pool| PoolState::of(pool).waits_for_update()))
+}
+
+/// The control plane has the release, and pools wait for it.
+fn only_pools(from: Release) -> Target {
+    let note = format!("the control plane is at {} already: only the pools that are still paused are updated", from.title());
+    Target {
+        release: from.clone(),
+        from,
+        channel: None,
+        risks: Vec::new(),
+        source: OWN_LIST.to_owned(),
+        notes: vec![note],
+        disconnected: false,
+    }
+}
+
+/// An update that has not ended yet: the offers are those of its target, not of the release before it.
+fn under_way(version: &ClusterVersion) -> Option<String> {
+    let head = version.status.history.first()?;
+    let open = head.state == windlass_cluster::views::HistoryState::Partial;
+    open.then(|| format!("an update to {} is in progress", head.version))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_release_is_named_in_three_ways_and_never_by_a_tag() {
+        let digest = "a1".repeat(32);
+        let check = |text: &str, expect: Result<Wanted, &str>| match (text.parse::<Wanted>(), expect) {
+            (Ok(wanted), Ok(expect)) => assert_eq!(wanted, expect),
+            (Err(error), Err(expect)) => assert!(error.starts_with(expect), "{error}"),
+            (outcome, expect) => panic!("{text}: {outcome:?}, not {expect:?}"),
+        };
+        check("newest", Ok(Wanted::Newest));
+        check("4.17.9", Ok(Wanted::Version("4.17.9".parse().unwrap())));
+        let image = format!("registry.example.com:5000/ocp/release@sha256:{digest}");
+        check(&image, Ok(Wanted::Digest(image.clone())));
+        check("4.17", Err("\"4.17\" is not a release ("));
+        check("quay.example.com/r:4.17.9", Err("\"quay.example.com/r:4.17.9\" is not an image with a digest; write REPOSITORY@"));
+        check("r@sha256:abc", Err("\"r@sha256:abc\" is not an image with a digest"));
+        check(&format!("@sha256:{digest}"), Err("\"@sha256:a1"));
+    }
+
+    #[test]
+    fn a_wish_is_journaled_by_name() {
+        let check = |wanted: Wanted, expect: &str| {
+            assert_eq!(serde_json::to_string(&wanted).unwrap(), expect);
+            assert_eq!(serde_json::from_str::<Wanted>(expect).unwrap(), wanted);
+        };
+        check(Wanted::Newest, "\"newest\"");
+        check(Wanted::Version("4.17.9".parse().unwrap()), "{\"version\":\"4.17.9\"}");
+        check(Wanted::Digest("r@sha256:aa".to_owned()), "{\"digest\":\"r@sha256:aa\"}");
+    }
+}

@@ -1,0 +1,211 @@
+//! From what a kubeconfig says to a client: the settings of the kube crate, with nothing left in them that it would read or run itself.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use http::header::{self, HeaderValue, USER_AGENT};
+use http::{Request, Response, Uri};
+use hyper_util::client::proxy::matcher::{Intercept, Matcher};
+use kube::client::Body;
+use kube::config::{AuthInfo, AuthProviderConfig};
+use kube::{Client, Config};
+use rustls::RootCertStore;
+use rustls::crypto::ring;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
+use secrecy::{ExposeSecret as _, SecretString};
+use tower::BoxError;
+
+use crate::connect::ConnectError;
+use crate::connect::http_client::{self, Route};
+use crate::connect::kubeconfig::{ClusterEntry, ProviderEntry, Target, UserEntry, content};
+use crate::connect::login::{Login, LoginError};
+use crate::connect::plugin::Attendance;
+use crate::transport::root_cause;
+
+/// Who asks, for the cluster's audit log and its counts of requests.
+const AGENT: &str = concat!("windlass/", env!("CARGO_PKG_VERSION"));
+
+/// How tokens begin that a cluster's own OAuth server gives out.
+const OAUTH_TOKEN: &str = "sha256~";
+
+/// Everything that leads to one API server.
+pub(super) struct Access {
+    config: Config,
+    /// The proxy, as it was written.
+    pub(super) proxy: Option<Uri>,
+    route: Option<Intercept>,
+    identity: Option<CertifiedKey>,
+    pub(super) login: Login,
+}
+
+impl Access {
+    /// Reads the files that the kubeconfig names.
+    pub(super) fn to(target: Target) -> Result<Self, ConnectError> {
+        let Target { cluster, user, namespace } = target;
+        let server = address(cluster.server.as_deref())?;
+        let mut config = Config::new(server.clone());
+        // A retry that is not in the journal did not happen: kube's own would repeat writes fifteen times.
+        config.default_retry = false;
+        config.headers = vec![(USER_AGENT, HeaderValue::from_static(AGENT))];
+        config.default_namespace = namespace.unwrap_or_else(|| "default".to_owned());
+        config.accept_invalid_certs = cluster.insecure_skip_tls_verify.unwrap_or(false);
+        config.tls_server_name.clone_from(&cluster.tls_server_name);
+        config.root_cert = authorities(&cluster)?;
+        config.auth_info = AuthInfo {
+            impersonate: user.impersonate.clone(),
+            impersonate_uid: user.impersonate_uid.clone(),
+            impersonate_groups: user.impersonate_groups.clone(),
+            impersonate_user_extra: user.impersonate_extra.clone(),
+            ..AuthInfo::default()
+        };
+        let proxy = proxy(&server, cluster.proxy_url.as_deref(), |name| std::env::var(name).ok())?;
+        let (proxy, route) = proxy.unzip();
+        let mut access = Self { config, proxy, route, identity: None, login: Login::Tokenless };
+        // As kubectl: no credentials go over a connection that others can read.
+        if server.scheme_str() == Some("https") {
+            access.log_in(&cluster, user)?;
+        }
+        Ok(access)
+    }
+
+    fn log_in(&mut self, cluster: &ClusterEntry, user: UserEntry) -> Result<(), ConnectError> {
+        let certificate =
+            content("client-certificate", user.client_certificate_data.as_deref(), user.client_certificate.as_deref())?;
+        let key = content("client-key", user.client_key_data.as_deref(), user.client_key.as_deref())?;
+        if let (Some(certificate), Some(key)) = (certificate, key) {
+            self.identity = Some(key_pair(&certificate, &key)?);
+        }
+        self.login = Login::of(&user, cluster)?;
+        self.config.auth_info.username = user.username;
+        self.config.auth_info.password = user.password.map(SecretString::from);
+        self.config.auth_info.auth_provider = user.auth_provider.map(provider);
+        Ok(())
+    }
+
+    /// Whether only pods of the cluster can check the login. The API server asks those of `openshift-oauth-apiserver` about tokens of
+    /// `oc login`; it checks certificates and the tokens of service accounts by itself.
+    pub(super) async fn needs_pods(&self) -> bool {
+        let is_oauth = |token: SecretString| token.expose_secret().starts_with(OAUTH_TOKEN);
+        self.identity.is_none() && self.login.token().await.is_ok_and(|token| token.is_some_and(is_oauth))
+    }
+
+    pub(super) fn verifies_server(&self) -> bool {
+        self.config.cluster_url.scheme_str() == Some("https") && !self.config.accept_invalid_certs
+    }
+
+    /// The server's address.
+    pub(super) fn server(&self) -> String {
+        self.config.cluster_url.to_string().trim_end_matches('/').to_owned()
+    }
+
+    /// A client that logs in. A login plugin is run at once, so that it can ask the person who typed the command.
+    pub(super) async fn client(self, attendance: Attendance) -> Result<Client, ConnectError> {
+        let Self { config, route: proxy, mut identity, login, .. } = self;
+        if let Login::Plugin(plugin) = &login {
+            let credentials = plugin.begin(attendance).await.map_err(|error| ConnectError::NoCredentials(error.into()))?;
+            if let Some((certificate, key)) = &credentials.certificate {
+                identity = Some(key_pair(certificate.as_bytes(), key.expose_secret().as_bytes())?);
+            }
+        }
+        let namespace = config.default_namespace.clone();
+        // An auth-provider's command runs inside, and blocks.
+        let built = tokio::task::spawn_blocking(move || http_client::client(&config, Route { proxy, identity })).await;
+        let client = built.map_err(BoxError::from).flatten().map_err(|error| match LoginError::behind(&*error) {
+            Some(login) => ConnectError::NoCredentials(login),
+            None => unusable(root_cause(&*error)),
+        })?;
+        let login = Arc::new(login);
+        let service = tower::service_fn(move |request: Request<Body>| authorized(client.clone(), login.clone(), request));
+        Ok(Client::new(service, namespace))
+    }
+}
+
+async fn authorized(client: Client, login: Arc<Login>, mut request: Request<Body>) -> Result<Response<Body>, BoxError> {
+    tracing::debug!(method = %request.method(), uri = %request.uri(), "requesting");
+    if let Some(token) = login.token().await? {
+        let mut value = HeaderValue::try_from(format!("Bearer {}", token.expose_secret()))?;
+        value.set_sensitive(true);
+        request.headers_mut().insert(header::AUTHORIZATION, value);
+    }
+    client.send(request).await.map_err(|error| match LoginError::behind(&error) {
+        // Errors are logged by whoever meets them, so one that repeats a program's output goes no further than this.
+        Some(login) => login.into(),
+        None => error.into(),
+    })
+}
+
+fn unusable(cause: impl Into<String>) -> ConnectError {
+    ConnectError::BadKubeconfig { cause: cause.into() }
+}
+
+/// A server without a scheme speaks plain HTTP, as kubectl has it.
+fn address(server: Option<&str>) -> Result<Uri, ConnectError> {
+    let server = server.ok_or_else(|| unusable("its cluster has no server"))?;
+    let whole = if server.contains("://") { server.to_owned() } else { format!("http://{server}") };
+    whole.parse().map_err(|error| unusable(format!("its server {server:?} is not a valid address: {error}")))
+}
+
+/// The cluster's own proxy, else that of the environment, which Go does not use for what is on this machine.
+pub(super) fn proxy(
+    server: &Uri,
+    own: Option<&str>,
+    environment: impl Fn(&str) -> Option<String>,
+) -> Result<Option<(Uri, Intercept)>, ConnectError> {
+    let set = |spellings: [&str; 2]| spellings.into_iter().find_map(|name| environment(name).filter(|value| !value.is_empty()));
+    let (proxy, exempt) = match own {
+        Some(own) => (own.to_owned(), String::new()),
+        None if is_here(server) => return Ok(None),
+        None => {
+            let is_secure = server.scheme_str() == Some("https");
+            let proxy = if is_secure { set(["HTTPS_PROXY", "https_proxy"]) } else { set(["HTTP_PROXY", "http_proxy"]) };
+            let Some(proxy) = proxy else { return Ok(None) };
+            (proxy, set(["NO_PROXY", "no_proxy"]).unwrap_or_default())
+        }
+    };
+    let whole = if proxy.contains("://") { proxy } else { format!("http://{proxy}") };
+    // It may hold a password, and is not repeated.
+    let uri = whole.parse().map_err(|_| unusable("the proxy (from proxy-url or the environment) is not a valid address"))?;
+    match Matcher::builder().all(&whole).no(&exempt).build().intercept(server) {
+        Some(way) => Ok(Some((uri, way))),
+        None if exempt.is_empty() => {
+            Err(unusable("the proxy (from proxy-url or the environment) is neither an HTTP nor a SOCKS proxy"))
+        }
+        None => Ok(None),
+    }
+}
+
+fn is_here(server: &Uri) -> bool {
+    let host = server.host().unwrap_or_default().trim_matches(['[', ']']);
+    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+}
+
+/// The certificates that are trusted; the system's if none are named. One that can't be read is passed over while there are others.
+fn authorities(cluster: &ClusterEntry) -> Result<Option<Vec<Vec<u8>>>, ConnectError> {
+    let field = "certificate-authority";
+    let text = content(field, cluster.certificate_authority_data.as_deref(), cluster.certificate_authority.as_deref())?;
+    let Some(text) = text else { return Ok(None) };
+    let readable = |certificate: &CertificateDer| RootCertStore::empty().add(certificate.clone()).is_ok();
+    let found: Vec<Vec<u8>> = certificates(&text).filter(|one| readable(one)).map(|one| one.to_vec()).collect();
+    if found.is_empty() { Err(unusable(format!("there is no certificate in its {field}"))) } else { Ok(Some(found)) }
+}
+
+fn certificates(text: &[u8]) -> impl Iterator<Item = CertificateDer<'static>> {
+    CertificateDer::pem_slice_iter(text).flatten()
+}
+
+fn key_pair(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, ConnectError> {
+    let chain: Vec<CertificateDer<'static>> = certificates(certificate).collect();
+    if chain.is_empty() {
+        return Err(unusable("there is no certificate in its client-certificate"));
+    }
+    let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| unusable("there is no private key in its client-key"))?;
+    let pair = CertifiedKey::from_der(chain, key, &ring::default_provider());
+    pair.map_err(|error| unusable(format!("its client-certificate and client-key can't be used: {error}")))
+}
+
+fn provider(entry: ProviderEntry) -> AuthProviderConfig {
+    let config = entry.config.into_iter().flatten().filter_map(|(key, value)| Some((key, value?))).collect();
+    AuthProviderConfig { name: entry.name.unwrap_or_default(), config, ..AuthProviderConfig::default() }
+}

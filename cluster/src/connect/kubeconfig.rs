@@ -1,0 +1,318 @@
+//! Reads kubeconfigs as kubectl does: which files, how they are merged, what an empty field means.
+//!
+//! The kube crate refuses much that kubectl takes, so it gets what is read here and no file of its own.
+
+use std::collections::HashMap;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::connect::{ConnectError, Connection};
+use crate::encoding::decode;
+
+/// A kubeconfig, merged from its files.
+#[derive(Default)]
+pub(super) struct Kubeconfig {
+    clusters: Vec<Entry<ClusterEntry>>,
+    users: Vec<Entry<UserEntry>>,
+    contexts: Vec<Entry<ContextEntry>>,
+    current_context: Option<String>,
+}
+
+/// An entry and the folder of its file: relative paths start there.
+struct Entry<T> {
+    name: String,
+    folder: PathBuf,
+    value: T,
+}
+
+/// What one context leads to. No text in it is empty, and its paths are absolute or relative to the working directory.
+#[derive(Default)]
+pub(super) struct Target {
+    pub(super) cluster: ClusterEntry,
+    pub(super) user: UserEntry,
+    pub(super) namespace: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct File {
+    clusters: Option<Vec<NamedCluster>>,
+    users: Option<Vec<NamedUser>>,
+    contexts: Option<Vec<NamedContext>>,
+    current_context: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct NamedCluster {
+    name: Option<String>,
+    cluster: Option<ClusterEntry>,
+}
+
+#[derive(Deserialize)]
+struct NamedUser {
+    name: Option<String>,
+    user: Option<UserEntry>,
+}
+
+#[derive(Deserialize)]
+struct NamedContext {
+    name: Option<String>,
+    context: Option<ContextEntry>,
+}
+
+#[derive(Clone, Default, Deserialize)]
+struct ContextEntry {
+    cluster: Option<String>,
+    user: Option<String>,
+    namespace: Option<String>,
+}
+
+/// How a server is reached and known.
+#[derive(Clone, Default, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct ClusterEntry {
+    pub(super) server: Option<String>,
+    pub(super) tls_server_name: Option<String>,
+    pub(super) insecure_skip_tls_verify: Option<bool>,
+    pub(super) certificate_authority: Option<String>,
+    pub(super) certificate_authority_data: Option<String>,
+    pub(super) proxy_url: Option<String>,
+    extensions: Option<Vec<Extension>>,
+}
+
+#[derive(Clone, Deserialize)]
+struct Extension {
+    name: Option<String>,
+    extension: Option<Value>,
+}
+
+/// Who logs in.
+#[derive(Clone, Default, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct UserEntry {
+    pub(super) client_certificate: Option<String>,
+    pub(super) client_certificate_data: Option<String>,
+    pub(super) client_key: Option<String>,
+    pub(super) client_key_data: Option<String>,
+    pub(super) token: Option<String>,
+    #[serde(rename = "tokenFile")]
+    pub(super) token_file: Option<String>,
+    pub(super) username: Option<String>,
+    pub(super) password: Option<String>,
+    #[serde(rename = "as")]
+    pub(super) impersonate: Option<String>,
+    #[serde(rename = "as-uid")]
+    pub(super) impersonate_uid: Option<String>,
+    #[serde(rename = "as-groups")]
+    pub(super) impersonate_groups: Option<Vec<String>>,
+    #[serde(rename = "as-user-extra")]
+    pub(super) impersonate_extra: Option<HashMap<String, Vec<String>>>,
+    pub(super) auth_provider: Option<ProviderEntry>,
+    pub(super) exec: Option<ExecEntry>,
+}
+
+/// The login at an OpenID Connect provider.
+#[derive(Clone, Default, Deserialize)]
+pub(super) struct ProviderEntry {
+    pub(super) name: Option<String>,
+    pub(super) config: Option<HashMap<String, Option<String>>>,
+}
+
+/// A program that gives out credentials.
+#[derive(Clone, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ExecEntry {
+    pub(super) api_version: Option<String>,
+    pub(super) command: Option<String>,
+    pub(super) args: Option<Vec<String>>,
+    pub(super) env: Option<Vec<Variable>>,
+    pub(super) install_hint: Option<String>,
+    pub(super) interactive_mode: Option<String>,
+    pub(super) provide_cluster_info: Option<bool>,
+}
+
+/// A variable of a program's environment.
+#[derive(Clone, Default, Deserialize)]
+pub(super) struct Variable {
+    pub(super) name: Option<String>,
+    pub(super) value: Option<String>,
+}
+
+impl Kubeconfig {
+    /// Reads the file that was named, or those of `$KUBECONFIG`, or the one in the home directory.
+    pub(super) fn read(connection: &Connection) -> Result<Self, ConnectError> {
+        let listed = std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty());
+        let paths = match (&connection.kubeconfig, listed) {
+            (Some(path), _) => vec![path.clone()],
+            (None, Some(list)) => std::env::split_paths(&list).filter(|path| !path.as_os_str().is_empty()).collect(),
+            (None, None) => std::env::home_dir().map(|home| home.join(".kube/config")).into_iter().collect(),
+        };
+        Self::merged(&paths)
+    }
+
+    /// Merges files: the first one that has a name or sets the current context wins. Those that are not there are passed over, unless it is all.
+    pub(super) fn merged(paths: &[PathBuf]) -> Result<Self, ConnectError> {
+        let (mut whole, mut missing, mut found) = (Self::default(), None, false);
+        for path in paths {
+            match std::fs::read(path) {
+                Ok(bytes) => {
+                    found = true;
+                    whole.add(path, &bytes)?;
+                }
+                Err(error) if error.kind() == ErrorKind::NotFound => {
+                    missing.get_or_insert((path, error));
+                }
+                Err(error) => return Err(ConnectError::NoKubeconfig { path: path.clone(), cause: error.to_string() }),
+            }
+        }
+        match missing {
+            Some((path, error)) if !found => Err(ConnectError::NoKubeconfig { path: path.clone(), cause: error.to_string() }),
+            Some(_) | None => Ok(whole),
+        }
+    }
+
+    fn add(&mut self, path: &Path, bytes: &[u8]) -> Result<(), ConnectError> {
+        let fault = |cause: &str| {
+            // Parsers explain themselves over several lines, and quote the text.
+            let cause = cause.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
+            ConnectError::BadKubeconfig { cause: format!("{}: {cause}", path.display()) }
+        };
+        let text = decode(bytes).map_err(|error| fault(&error.to_string()))?;
+        let options = serde_saphyr::options! { duplicate_keys: serde_saphyr::DuplicateKeyPolicy::LastWins };
+        let documents = serde_saphyr::from_multiple_with_options::<Option<File>>(&text, options);
+        let folder = path.parent().unwrap_or(Path::new("")).to_owned();
+        for file in documents.map_err(|error| fault(&error.to_string()))?.into_iter().flatten() {
+            let clusters = file.clusters.into_iter().flatten().map(|entry| (entry.name, entry.cluster));
+            append(&mut self.clusters, &folder, clusters);
+            let users = file.users.into_iter().flatten().map(|entry| (entry.name, entry.user));
+            append(&mut self.users, &folder, users);
+            let contexts = file.contexts.into_iter().flatten().map(|entry| (entry.name, entry.context));
+            append(&mut self.contexts, &folder, contexts);
+            self.current_context = self.current_context.take().or(present(file.current_context));
+        }
+        Ok(())
+    }
+
+    pub(super) fn context_names(&self) -> Vec<String> {
+        self.contexts.iter().map(|context| context.name.clone()).collect()
+    }
+
+    /// What the named context leads to, or the current one.
+    pub(super) fn target(&self, context: Option<&str>) -> Result<Target, ConnectError> {
+        let there = || self.context_names();
+        let named = context.filter(|name| !name.is_empty()).or(self.current_context.as_deref());
+        let name = named.ok_or_else(|| ConnectError::NoContext { there: there() })?;
+        let Some(context) = self.contexts.iter().find(|context| context.name == name) else {
+            return Err(ConnectError::UnknownContext { name: name.to_owned(), there: there() });
+        };
+        let ContextEntry { cluster, user, namespace } = context.value.clone();
+        let wanted = cluster.unwrap_or_default();
+        let Some(cluster) = self.clusters.iter().find(|cluster| cluster.name == wanted) else {
+            return Err(ConnectError::BadKubeconfig {
+                cause: format!("context {name} names cluster {wanted:?}, which is not in it"),
+            });
+        };
+        // A user that is not there is nobody in particular: `kubectl proxy` needs no login.
+        let user = self.users.iter().find(|entry| Some(&entry.name) == user.as_ref());
+        let user = user.map(|user| user.value.clone().in_folder(&user.folder)).unwrap_or_default();
+        Ok(Target { cluster: cluster.value.clone().in_folder(&cluster.folder), user, namespace: present(namespace) })
+    }
+}
+
+fn append<T: Default>(to: &mut Vec<Entry<T>>, folder: &Path, entries: impl Iterator<Item = (Option<String>, Option<T>)>) {
+    for (name, value) in entries {
+        let name = name.unwrap_or_default();
+        if to.iter().all(|entry| entry.name != name) {
+            to.push(Entry { name, folder: folder.to_owned(), value: value.unwrap_or_default() });
+        }
+    }
+}
+
+/// An empty text says nothing, as if it were not there.
+fn present(text: Option<String>) -> Option<String> {
+    text.filter(|text| !text.is_empty())
+}
+
+fn absolute(folder: &Path, path: Option<String>) -> Option<String> {
+    present(path).map(|path| folder.join(path).to_string_lossy().into_owned())
+}
+
+impl ClusterEntry {
+    fn in_folder(self, folder: &Path) -> Self {
+        Self {
+            server: present(self.server),
+            tls_server_name: present(self.tls_server_name),
+            certificate_authority: absolute(folder, self.certificate_authority),
+            certificate_authority_data: present(self.certificate_authority_data),
+            proxy_url: present(self.proxy_url),
+            insecure_skip_tls_verify: self.insecure_skip_tls_verify,
+            extensions: self.extensions,
+        }
+    }
+
+    /// What a login plugin is told about the cluster, if it wants to know.
+    pub(super) fn for_plugins(&self) -> Result<Value, ConnectError> {
+        let authority =
+            content("certificate-authority", self.certificate_authority_data.as_deref(), self.certificate_authority.as_deref())?;
+        let told = [
+            ("server", self.server.clone().map(Value::from)),
+            ("tls-server-name", self.tls_server_name.clone().map(Value::from)),
+            ("insecure-skip-tls-verify", self.insecure_skip_tls_verify.map(Value::from)),
+            ("certificate-authority-data", authority.map(|text| BASE64.encode(text).into())),
+            ("proxy-url", self.proxy_url.clone().map(Value::from)),
+            ("config", self.extension("client.authentication.k8s.io/exec").cloned()),
+        ];
+        Ok(told.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect::<serde_json::Map<_, _>>().into())
+    }
+
+    /// What others noted about the cluster under this name.
+    pub(super) fn extension(&self, name: &str) -> Option<&Value> {
+        self.extensions.iter().flatten().find(|extension| extension.name.as_deref() == Some(name))?.extension.as_ref()
+    }
+}
+
+impl UserEntry {
+    fn in_folder(self, folder: &Path) -> Self {
+        Self {
+            client_certificate: absolute(folder, self.client_certificate),
+            client_certificate_data: present(self.client_certificate_data),
+            client_key: absolute(folder, self.client_key),
+            client_key_data: present(self.client_key_data),
+            token: present(self.token),
+            token_file: absolute(folder, self.token_file),
+            username: present(self.username),
+            password: present(self.password),
+            impersonate: present(self.impersonate),
+            impersonate_uid: present(self.impersonate_uid),
+            exec: self.exec.map(|exec| exec.in_folder(folder)),
+            ..self
+        }
+    }
+}
+
+impl ExecEntry {
+    /// A command without a slash is looked for in `$PATH`.
+    fn in_folder(self, folder: &Path) -> Self {
+        let command = match present(self.command) {
+            Some(command) if command.contains('/') => absolute(folder, Some(command)),
+            other => other,
+        };
+        Self { command, ..self }
+    }
+}
+
+/// Reads data that stands in the kubeconfig or in a file, data first. Go's decoder passes over line breaks.
+pub(super) fn content(field: &str, data: Option<&str>, file: Option<&str>) -> Result<Option<Vec<u8>>, ConnectError> {
+    let fault = |cause: String| ConnectError::BadKubeconfig { cause };
+    if let Some(data) = data {
+        let dense: String = data.split_whitespace().collect();
+        return BASE64.decode(dense).map(Some).map_err(|error| fault(format!("{field}-data is not valid base64: {error}")));
+    }
+    let Some(file) = file else { return Ok(None) };
+    std::fs::read(file).map(Some).map_err(|error| fault(format!("{field} {file} can't be read: {error}")))
+}

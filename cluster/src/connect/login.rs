@@ -1,0 +1,154 @@
+//! Where the bearer token of a request comes from, and what is said when it can't be had.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use kube::client::AuthError;
+use secrecy::SecretString;
+
+use crate::connect::ConnectError;
+use crate::connect::kubeconfig::{ClusterEntry, UserEntry};
+use crate::connect::plugin::{Attendance, Plugin, PluginError};
+use crate::transport::root_cause;
+
+/// How often a token file is read again: a kubelet replaces a pod's token ahead of its end.
+const REREAD: Duration = Duration::from_secs(50);
+
+/// Why no credentials could be had: nothing was sent.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum LoginError {
+    /// The login plugin gave none.
+    #[error(transparent)]
+    Plugin(#[from] PluginError),
+    /// The token file can't be read, or is empty.
+    #[error("the token file {path} {fault}")]
+    TokenFile {
+        /// The file.
+        path: String,
+        /// What is wrong with it.
+        fault: String,
+    },
+    /// The kubeconfig's `auth-provider` gave none.
+    #[error("the kubeconfig's auth-provider failed: {0}")]
+    Provider(String),
+}
+
+impl LoginError {
+    /// What to do about it.
+    pub(crate) fn advice(&self) -> String {
+        match self {
+            Self::Plugin(error) => error.advice(),
+            Self::TokenFile { .. } => "write a token into it, then retry".to_owned(),
+            Self::Provider(_) => "log in again, then retry".to_owned(),
+        }
+    }
+
+    /// The one behind another error, if there is one.
+    pub(crate) fn behind(error: &(dyn std::error::Error + 'static)) -> Option<Self> {
+        let mut cause = Some(error);
+        while let Some(error) = cause {
+            if let Some(login) = error.downcast_ref::<Self>() {
+                return Some(login.clone());
+            }
+            if let Some(auth) = error.downcast_ref::<AuthError>() {
+                return Some(Self::Provider(provider_fault(auth)));
+            }
+            cause = error.source();
+        }
+        None
+    }
+}
+
+/// What an `auth-provider` did, without the output of its command.
+fn provider_fault(error: &AuthError) -> String {
+    match error {
+        AuthError::AuthExecRun { out, .. } => format!("its command ended with {}", out.status),
+        AuthError::AuthExecParse(_) | AuthError::ParseTokenKey(_) | AuthError::AuthExec(_) | AuthError::AuthExecSerialize(_) => {
+            "its command's output can't be used".to_owned()
+        }
+        AuthError::InvalidBasicAuth(_)
+        | AuthError::InvalidBearerToken(_)
+        | AuthError::UnrefreshableTokenResponse
+        | AuthError::ExecPluginFailed
+        | AuthError::MalformedTokenExpirationDate(_)
+        | AuthError::AuthExecStart(_)
+        | AuthError::ReadTokenFile(..)
+        | AuthError::MissingCommand
+        | AuthError::Oidc(_)
+        | AuthError::ExecMissingClusterInfo
+        | AuthError::NoValidNativeRootCA(_) => root_cause(error),
+    }
+}
+
+/// Where tokens come from.
+pub(super) enum Login {
+    /// Nowhere: a certificate, a password or nobody in particular.
+    Tokenless,
+    /// The kubeconfig.
+    Token(SecretString),
+    /// A file that others renew.
+    File(TokenFile),
+    /// A program.
+    Plugin(Arc<Plugin>),
+}
+
+/// A token that others renew. What was read last holds while the file can't be read, as kubectl has it.
+pub(super) struct TokenFile {
+    path: String,
+    last: Mutex<Option<(SecretString, Option<Instant>)>>,
+}
+
+impl Login {
+    /// What a user of the kubeconfig logs in with. A plugin is asked only if there is nothing else.
+    pub(super) fn of(user: &UserEntry, cluster: &ClusterEntry) -> Result<Self, ConnectError> {
+        let has_certificate = user.client_certificate.is_some() || user.client_certificate_data.is_some();
+        let inline = user.token.as_deref().map(|token| SecretString::from(token.trim()));
+        Ok(match (&user.token_file, inline, &user.exec) {
+            (Some(path), inline, _) => {
+                let last = inline.map(|token| (token, None));
+                Self::File(TokenFile { path: path.clone(), last: Mutex::new(last) })
+            }
+            (None, Some(token), _) => Self::Token(token),
+            (None, None, Some(exec)) if !has_certificate && user.username.is_none() => {
+                Self::Plugin(Plugin::named(exec, cluster)?)
+            }
+            (None, None, _) => Self::Tokenless,
+        })
+    }
+
+    /// The token for a request that is about to be sent.
+    pub(super) async fn token(&self) -> Result<Option<SecretString>, LoginError> {
+        match self {
+            Self::Tokenless => Ok(None),
+            Self::Token(token) => Ok(Some(token.clone())),
+            Self::File(file) => file.token().map(Some),
+            Self::Plugin(plugin) => Ok(plugin.credentials(Attendance::Unattended).await?.token.clone()),
+        }
+    }
+}
+
+impl TokenFile {
+    fn token(&self) -> Result<SecretString, LoginError> {
+        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((token, Some(read))) = &*last
+            && read.elapsed() < REREAD
+        {
+            return Ok(token.clone());
+        }
+        let fault = |fault: String| LoginError::TokenFile { path: self.path.clone(), fault };
+        let read = match std::fs::read_to_string(&self.path) {
+            // Editors and `oc whoami -t > FILE` end it with a newline.
+            Ok(text) if !text.trim().is_empty() => Ok(SecretString::from(text.trim())),
+            Ok(_) => Err(fault("is empty".to_owned())),
+            Err(error) => Err(fault(format!("can't be read: {error}"))),
+        };
+        match (read, &*last) {
+            (Err(error), None) => Err(error),
+            (Err(_), Some((token, _))) => Ok(token.clone()),
+            (Ok(token), _) => {
+                *last = Some((token.clone(), Some(Instant::now())));
+                Ok(token)
+            }
+        }
+    }
+}

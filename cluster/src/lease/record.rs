@@ -1,0 +1,299 @@
+//! What stands in the lease, read and written.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use chrono::{DateTime, SecondsFormat, Utc};
+use serde_json::{Map, Value, json};
+use windlass_engine::{RunId, Timestamp};
+
+use super::{Claim, Holder, LONGEST_TERM, NAME, TERM};
+use crate::ids::ClusterId;
+use crate::views::{Lease, View as _};
+
+const WHO: &str = "windlass.dev/who";
+const PID: &str = "windlass.dev/pid";
+const REASON: &str = "windlass.dev/taken-over-because";
+/// Before the id of a run that a journal took from another.
+const RUN: &str = "windlass.dev/run-";
+
+/// In a mark, before the journal that had adopted the run before.
+const AFTER: &str = " after ";
+
+/// So many adoptions are remembered, the oldest runs are forgotten first: a journal that comes back after so many is a
+/// museum's. A mark has some 190 bytes, and a quarter of a megabyte is all that annotations may take.
+const MOST_MARKS: usize = 500;
+
+/// The lease as it was read.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Standing {
+    /// The object's version, for a write that must not meet another state.
+    pub(super) version: String,
+    /// Empty if it is free.
+    pub(super) holder: String,
+    /// Counts the times that it was taken.
+    pub(super) epoch: u64,
+    /// How long it holds without being renewed.
+    pub term: Duration,
+    pub owner: Owner,
+    pub(super) adopted: BTreeMap<RunId, Adopter>,
+}
+
+/// Whoever holds a lease, or held it last.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Owner {
+    /// The person: `ana@laptop-1`.
+    pub who: String,
+    /// The worker's process.
+    pub pid: Option<u32>,
+    /// Since when, by the holder's clock.
+    pub since: Option<Timestamp>,
+    /// When it was renewed last, by the holder's clock. Shown, never compared.
+    pub renewed: Option<Timestamp>,
+    /// Why it was taken from somebody else.
+    pub reason: Option<String>,
+}
+
+/// The journal to which a run went.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Adopter {
+    /// The journal's id.
+    pub journal: String,
+    /// The person who adopted it.
+    pub who: String,
+    /// The journal that had adopted it before, if another one had.
+    pub after: Option<String>,
+}
+
+/// That a cluster's lease is no longer ours.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Lost {
+    /// The cluster.
+    pub cluster: ClusterId,
+    /// Who has it, in words; `None` if nobody does.
+    pub to: Option<String>,
+}
+
+impl fmt::Display for Lost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.to {
+            Some(owner) => write!(f, "cluster {} is now driven by {owner}", self.cluster),
+            None => write!(f, "the lease of cluster {} was released or deleted by someone else", self.cluster),
+        }
+    }
+}
+
+impl Standing {
+    pub fn of(lease: &Lease) -> Self {
+        let spec = &lease.spec;
+        let owner = Owner {
+            who: lease.annotation(WHO).unwrap_or(&spec.holder_identity).to_owned(),
+            pid: lease.annotation(PID).and_then(|pid| pid.parse().ok()),
+            since: spec.acquire_time.map(Timestamp::from),
+            renewed: spec.renew_time.map(Timestamp::from),
+            reason: lease.annotation(REASON).map(str::to_owned),
+        };
+        let term = u64::try_from(spec.lease_duration_seconds).ok().filter(|seconds| *seconds > 0);
+        Self {
+            version: lease.meta_version().to_owned(),
+            holder: spec.holder_identity.clone(),
+            epoch: u64::try_from(spec.lease_transitions).unwrap_or(0),
+            term: term.map_or(TERM, Duration::from_secs).min(LONGEST_TERM),
+            owner,
+            adopted: lease.metadata.annotations.iter().flatten().filter_map(|(key, value)| mark(key, value)).collect(),
+        }
+    }
+}
+
+impl Standing {
+    /// Whether nobody holds it.
+    pub fn is_free(&self) -> bool {
+        self.holder.is_empty()
+    }
+
+    /// Whether our own journal holds it, in this start or left it behind in an earlier one.
+    pub fn is_of(&self, us: &Holder) -> bool {
+        us.succeeds(&self.holder)
+    }
+}
+
+fn mark(key: &str, value: &str) -> Option<(RunId, Adopter)> {
+    let run = key.strip_prefix(RUN)?.parse().ok()?;
+    let (journal, rest) = value.split_once(' ').unwrap_or((value, ""));
+    let (who, after) = rest.rsplit_once(AFTER).map_or((rest, None), |(who, after)| (who, Some(after.to_owned())));
+    Some((run, Adopter { journal: journal.to_owned(), who: who.to_owned(), after }))
+}
+
+/// The mark of a run that we adopt. Whose it was before stays in it when the adoption was cut off and is made again.
+fn marked(claim: &Claim, before: Option<&Adopter>) -> String {
+    let Holder { journal, .. } = &claim.holder;
+    let after = before.and_then(|before| if before.journal == *journal { before.after.as_ref() } else { Some(&before.journal) });
+    let after = after.map(|after| format!("{AFTER}{after}")).unwrap_or_default();
+    format!("{journal} {}{after}", claim.who)
+}
+
+impl Owner {
+    /// `ana@laptop-1 (windlass pid 4242, since 2026-03-02 06:00Z, renewed 4 s ago)`, when it is `now` on the cluster.
+    pub fn in_words(&self, now: Timestamp) -> String {
+        let pid = self.pid.map(|pid| format!("windlass pid {pid}"));
+        let since = self.since.map(|since| format!("since {}", since.to_datetime().format("%Y-%m-%d %H:%MZ")));
+        let renewed = self.renewed.map(|renewed| format!("renewed {} ago", rounded(now.since(renewed))));
+        let reason = self.reason.as_ref().map(|reason| format!("taken over: {reason}"));
+        let parts: Vec<String> = [pid, since, renewed, reason].into_iter().flatten().collect();
+        if parts.is_empty() { self.who.clone() } else { format!("{} ({})", self.who, parts.join(", ")) }
+    }
+}
+
+fn rounded(span: Duration) -> String {
+    match span.as_secs() {
+        seconds @ 0..=119 => format!("{seconds} s"),
+        seconds @ 120..=7199 => format!("{} min", seconds / 60),
+        seconds => format!("{} h", seconds / 3600),
+    }
+}
+
+/// What makes the lease ours: its parts under `metadata.annotations` and `spec`.
+pub(super) fn taken(
+    claim: &Claim,
+    before: Option<&Standing>,
+    reason: Option<&str>,
+    adopting: &[RunId],
+    now: Timestamp,
+) -> (u64, Value) {
+    let epoch = before.map_or(0, |before| before.epoch) + 1;
+    let mut annotations = Map::new();
+    let mut write = |key: &str, value: Value| annotations.insert(key.to_owned(), value);
+    write(WHO, json!(claim.who));
+    write(PID, json!(claim.pid.to_string()));
+    write(REASON, reason.map_or(Value::Null, |reason| json!(reason)));
+    for run in before.into_iter().flat_map(|before| outdated(before, adopting)) {
+        write(&format!("{RUN}{run}"), Value::Null);
+    }
+    for run in adopting {
+        write(&format!("{RUN}{run}"), json!(marked(claim, before.and_then(|before| before.adopted.get(run)))));
+    }
+    if before.is_none() {
+        // In a new object nothing can be removed.
+        annotations.retain(|_, value| !value.is_null());
+    }
+    let spec = json!({
+        "holderIdentity": claim.holder.to_string(), "leaseTransitions": epoch, "leaseDurationSeconds": TERM.as_secs(),
+        "acquireTime": micro_time(now), "renewTime": micro_time(now),
+    });
+    (epoch, json!({"metadata": {"annotations": annotations}, "spec": spec}))
+}
+
+/// The oldest marks beyond what is kept; ids of runs sort by the time they were created.
+fn outdated<'a>(before: &'a Standing, adopting: &'a [RunId]) -> impl Iterator<Item = RunId> + 'a {
+    let kept: Vec<RunId> = before.adopted.keys().copied().filter(|run| !adopting.contains(run)).collect();
+    let beyond = (kept.len() + adopting.len()).saturating_sub(MOST_MARKS);
+    kept.into_iter().take(beyond)
+}
+
+/// The whole of a lease that does not exist yet.
+pub(super) fn created(mut parts: Value) -> Value {
+    parts["apiVersion"] = json!("coordination.k8s.io/v1");
+    parts["kind"] = json!("Lease");
+    parts["metadata"]["name"] = json!(NAME);
+    parts
+}
+
+/// A change that takes place only if nobody else made one.
+pub(super) fn guarded(mut parts: Value, version: &str) -> Value {
+    parts["metadata"]["resourceVersion"] = json!(version);
+    parts
+}
+
+/// What shows that the holder lives.
+pub(super) fn renewed(now: Timestamp) -> Value {
+    json!({"metadata": {}, "spec": {"renewTime": micro_time(now)}})
+}
+
+/// What gives the lease back; epoch and adoptions stay.
+pub(super) fn released(now: Timestamp) -> Value {
+    json!({"metadata": {}, "spec": {"holderIdentity": "", "renewTime": micro_time(now)}})
+}
+
+/// The API takes no other form: microseconds, all six digits of them.
+fn micro_time(at: Timestamp) -> String {
+    let at: DateTime<Utc> = at.to_datetime();
+    at.to_rfc3339_opts(SecondsFormat::Micros, true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn run(number: usize) -> RunId {
+        let mut bytes = [0; 16];
+        bytes[14..].copy_from_slice(&u16::try_from(number).unwrap().to_be_bytes());
+        RunId::from_bytes(bytes)
+    }
+
+    fn claim() -> Claim {
+        let holder = Holder { home: "laptop-1.3f2a".to_owned(), journal: "0198-a".to_owned(), start: "s1".to_owned() };
+        Claim { holder, who: "ana@laptop-1".to_owned(), pid: 4242 }
+    }
+
+    fn read(parts: &Value) -> Standing {
+        Standing::of(&serde_json::from_value(parts.clone()).unwrap())
+    }
+
+    #[test]
+    fn what_is_written_is_read_back() {
+        let at = Timestamp::from_micros(1_772_431_200_000_007);
+        let (epoch, parts) = taken(&claim(), None, None, &[run(7)], at);
+        assert_eq!((epoch, &parts["spec"]["renewTime"]), (1, &json!("2026-03-02T06:00:00.000007Z")));
+        let standing = read(&created(parts));
+        assert_eq!(standing.holder, claim().holder.to_string());
+        assert_eq!((standing.epoch, standing.term), (1, TERM));
+        let ana = Adopter { journal: "0198-a".to_owned(), who: "ana@laptop-1".to_owned(), after: None };
+        assert_eq!(standing.adopted[&run(7)], ana);
+        let now = at.plus(Duration::from_secs(4));
+        assert_eq!(standing.owner.in_words(now), "ana@laptop-1 (windlass pid 4242, since 2026-03-02 06:00Z, renewed 4 s ago)");
+        // A clock that goes ahead of the cluster's makes no negative age.
+        assert!(standing.owner.in_words(Timestamp::from_micros(0)).contains("renewed 0 s ago"));
+        let (epoch, over) = taken(&claim(), Some(&standing), Some("laptop lost"), &[], at);
+        assert_eq!((epoch, read(&over).owner.in_words(now).contains("taken over: laptop lost")), (2, true));
+    }
+
+    /// Seen to fail with our own mark overwritten by a second adoption.
+    #[test]
+    fn a_mark_says_who_had_the_run_before() {
+        let claim = |journal: &str| {
+            let claim = claim();
+            Claim { holder: Holder { journal: journal.to_owned(), ..claim.holder }, ..claim }
+        };
+        let mut standing = None;
+        for (journal, expect) in
+            [("a", None), ("a", None), ("b", Some("a")), ("b", Some("a")), ("c", Some("b")), ("b", Some("c"))]
+        {
+            let (_, parts) = taken(&claim(journal), standing.as_ref(), Some("lost"), &[run(7)], Timestamp::default());
+            let now = read(&created(parts));
+            let mark = &now.adopted[&run(7)];
+            assert_eq!((mark.journal.as_str(), mark.who.as_str(), mark.after.as_deref()), (journal, "ana@laptop-1", expect));
+            standing = Some(now);
+        }
+    }
+
+    #[test]
+    fn a_lease_of_somebody_elses_making_is_understood() {
+        let standing = read(&json!({"metadata": {"annotations": {"windlass.dev/run-x": "1", "a": "b"}}, "spec": {
+            "holderIdentity": "somebody", "leaseTransitions": -3, "leaseDurationSeconds": null}}));
+        assert_eq!((standing.epoch, standing.term, standing.adopted.len()), (0, TERM, 0));
+        assert_eq!(standing.owner.in_words(Timestamp::default()), "somebody");
+    }
+
+    #[test]
+    fn the_oldest_adoptions_are_forgotten_first() {
+        let all: Vec<RunId> = (0..MOST_MARKS).map(run).collect();
+        let (_, parts) = taken(&claim(), None, None, &all, Timestamp::default());
+        let full = read(&created(parts));
+        let (_, next) = taken(&claim(), Some(&full), None, &[run(9), run(1_000)], Timestamp::default());
+        let annotations = next["metadata"]["annotations"].as_object().unwrap();
+        let gone: Vec<&String> =
+            annotations.iter().filter(|(key, value)| value.is_null() && *key != REASON).map(|(key, _)| key).collect();
+        assert_eq!(gone, [&format!("{RUN}{}", run(0))]);
+    }
+}

@@ -1,4 +1,5 @@
 //! How many seeded cases a storm makes, and from which on: few in every run of the tests, as many as there is time for in `tests/soak`.
+#![allow(dead_code, clippy::panic, reason = "a test fails by panicking, its helpers too, and each uses its own part of them")]
 
 use std::ops::Range;
 
@@ -16,6 +17,11 @@ pub fn seeds(cases: u64) -> Seeds {
         first..first + cases * setting("WINDLASS_SOAK").unwrap_or(1)
     };
     Seeds { left, last: None }
+}
+
+/// Whether there is time for every case of a sweep.
+pub fn soaking() -> bool {
+    setting("WINDLASS_SOAK").is_some()
 }
 
 /// Seeds one after the other. Whatever a case fails with, its seed is named.

@@ -4,21 +4,20 @@ use std::ffi::OsString;
 use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::Once;
+use std::sync::Arc;
 
 use clap::error::ErrorKind;
 use clap::{Args, FromArgMatches as _, Parser};
-use windlass_cluster::shell::quote;
-use windlass_engine::journal::{JournalError, private};
+use windlass_cluster::{Connection, PlainHttp};
+use windlass_engine::Clock;
+use windlass_runner::{BlockingRun, ClusterAccess, ClusterEndpoint, Failure, Kind, Planner, Runner, find_worker, has_replica};
 
-use crate::books::worker_of;
 use crate::commands::Command;
 use crate::config::{self, Config};
-use crate::failure::{Failure, Kind};
-use crate::mirror::Remembered;
+use crate::exit::exit_code;
 use crate::notify::{self, Channels};
 use crate::ui::{Detail, Format, Ui};
-use crate::{completion, usage};
+use crate::{clock, completion, render, usage};
 
 /// Runs cluster maintenance that takes hours or weeks. You can stop it at any moment: `windlass resume` continues at the same step.
 #[derive(Parser)]
@@ -79,6 +78,7 @@ impl Global {
 /// What every command is given.
 pub(crate) struct App {
     pub(crate) ui: Ui,
+    pub(crate) runner: Runner,
     pub(crate) global: Global,
     /// How a person is called.
     pub(crate) notify: Channels,
@@ -87,23 +87,39 @@ pub(crate) struct App {
 impl App {
     /// The journal's directory: as named, else under the XDG state directory.
     pub(crate) fn journal(&self) -> Result<PathBuf, Failure> {
-        static CHECKED: Once = Once::new();
-        let dir = journal_dir(self.global.journal.clone()).ok_or_else(|| {
-            Failure::usage("there is no home directory to keep the journal in", "name a directory with --journal DIR")
-        })?;
-        // Reading a colleague's journal is allowed; writing to it is refused when it is opened.
-        CHECKED.call_once(|| match private::check(&dir) {
-            Ok(true) => self.ui.insist(&format!(
-                "warning: other users can read the journal; fix it with: chmod -R go= {}",
-                quote(dir.display())
-            )),
-            Err(JournalError::Io { path, source, .. }) if dir.join("log").exists() => {
-                self.ui.insist(&format!("warning: {}: {source}", path.display()));
-            }
-            Ok(false) | Err(_) => {}
-        });
-        Ok(dir)
+        self.runner.journal_dir().map(Path::to_owned)
     }
+
+    /// The cluster that the global options name.
+    pub(crate) fn cluster_access(&self) -> ClusterAccess {
+        let connection = Connection { kubeconfig: self.global.kubeconfig.clone(), context: self.global.context.clone() };
+        ClusterAccess {
+            settings: clock::settings(&connection),
+            endpoint: ClusterEndpoint::Kubeconfig(connection),
+            plain_http: PlainHttp(self.global.allow_http.clone()),
+        }
+    }
+
+    pub(crate) fn clock(&self) -> Arc<dyn Clock> {
+        self.cluster_access().settings.clock
+    }
+
+    /// Connects for planning, and prints which run is open on the cluster.
+    pub(crate) async fn planner(&self) -> Result<(Planner, Option<BlockingRun>), Failure> {
+        let (planner, blocking) = self.runner.planner(&self.cluster_access()).await?;
+        if let Some(run) = &blocking {
+            self.ui.talk(&run.summary);
+            self.ui.talk(&format!("next: {}", run.next));
+            self.ui.talk("");
+        }
+        Ok((planner, blocking))
+    }
+}
+
+/// A runner that prints its events.
+pub(crate) fn new_runner(ui: &Ui, journal_dir: Option<PathBuf>) -> Runner {
+    let ui = ui.clone();
+    Runner::new(journal_dir, move |event| render::event::print(&ui, event))
 }
 
 /// The journal's directory: as named, else under the XDG state directory.
@@ -122,12 +138,14 @@ pub(crate) fn main() -> ExitCode {
         Err(exit) => return exit,
     };
     log_to_stderr(cli.global.verbose);
-    let app = App { ui: cli.global.ui(), global: cli.global, notify };
+    let ui = cli.global.ui();
+    let runner = new_runner(&ui, journal_dir(cli.global.journal.clone()));
+    let app = App { ui, runner, global: cli.global, notify };
     let code = match block_on(cli.command.run(&app)) {
         Ok(exit) => exit.code(),
         Err(failure) => {
             app.ui.fail(&failure);
-            failure.kind.code()
+            exit_code(failure.kind)
         }
     };
     ExitCode::from(code)
@@ -149,11 +167,11 @@ fn understand(words: &[OsString]) -> Result<(Cli, Channels), ExitCode> {
         }
         Err(failure) => {
             ui.fail(&failure);
-            return Err(ExitCode::from(failure.kind.code()));
+            return Err(ExitCode::from(exit_code(failure.kind)));
         }
     };
     let journal = journal_dir(cli.global.journal.clone());
-    let added = config.taking_part(&matches, || journal.as_deref().is_some_and(has_mirror));
+    let added = config.taking_part(&matches, || journal.as_deref().is_some_and(has_replica_or_worker));
     let is_typed = !added.iter().any(|entry| entry.setting.key == config::NOTIFY_COMMAND);
     let (cli, matches) = if added.is_empty() {
         (cli, matches)
@@ -170,9 +188,8 @@ fn understand(words: &[OsString]) -> Result<(Cli, Channels), ExitCode> {
 }
 
 /// Whether a journal has a mirror, or a worker that would have to be told of one.
-fn has_mirror(dir: &Path) -> bool {
-    let known = Remembered::current(dir).is_ok_and(|known| known.is_some());
-    known || block_on(async { Ok(worker_of(dir).await.is_some()) }).unwrap_or(false)
+fn has_replica_or_worker(dir: &Path) -> bool {
+    has_replica(dir) || block_on(async { Ok(find_worker(dir).await.is_some()) }).unwrap_or(false)
 }
 
 /// One thread: the engine syncs on the thread of its loop, and a paused clock must not run ahead of that.
@@ -217,11 +234,11 @@ fn refuse(error: &clap::Error, words: &[OsString]) -> ExitCode {
     }
     if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
         let _ = error.print();
-        return ExitCode::from(Kind::Usage.code());
+        return ExitCode::from(exit_code(Kind::Usage));
     }
     let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
     let colour = !words.iter().any(|word| word == "--no-color");
     let failure = usage::failure(error, &words);
     Ui::new(Format::Table, Detail::Normal, colour).fail(&failure);
-    ExitCode::from(failure.kind.code())
+    ExitCode::from(exit_code(failure.kind))
 }

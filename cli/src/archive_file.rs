@@ -7,9 +7,9 @@ use std::path::Path;
 use windlass_cluster::shell::quote;
 use windlass_engine::Record;
 use windlass_engine::archive::{self, Archive, ReadError};
+use windlass_runner::{Failure, Kind};
 
 use crate::app::App;
-use crate::failure::{Failure, Kind};
 use crate::plan_file::SigningKey;
 
 /// Who vouches for an export.

@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 
 use windlass_activities::windows::{Calendar, CalendarError};
+use windlass_runner::{Failure, Kind, local_time};
 
-use crate::failure::{Failure, Kind};
 use crate::text_file;
-use crate::zone;
 
 /// Options that say when work is allowed.
 #[derive(clap::Args, Clone, PartialEq, Eq, Debug, Default)]
@@ -27,7 +26,7 @@ impl CalendarArgs {
     /// The calendar that the options describe; none if work is always allowed.
     pub(crate) fn calendar(&self) -> Result<Option<Calendar>, Failure> {
         let Some(path) = &self.windows else {
-            return Calendar::from_flags(&self.window, &self.blackout, zone::name()).map_err(|error| refuse(&error));
+            return Calendar::from_flags(&self.window, &self.blackout, local_time::zone_name()).map_err(|error| refuse(&error));
         };
         let text = text_file::read(path, "the maintenance windows")?;
         let calendar = Calendar::parse(&text).map_err(|error| text_file::wrong(path, &error.to_string()))?;
@@ -94,7 +93,7 @@ mod tests {
             "did you mean Europe/Berlin?",
         );
         let freeze = parse(&["--blackout", "2026-12-24"]).unwrap().unwrap();
-        assert_eq!((freeze.zone.as_str(), freeze.blackouts.len()), (zone::name(), 1));
+        assert_eq!((freeze.zone.as_str(), freeze.blackouts.len()), (local_time::zone_name(), 1));
         let (none, large) = (file("zone: UTC\n"), file(&"#".repeat(300 * 1024)));
         let path = |file: &tempfile::NamedTempFile| file.path().to_str().unwrap().to_owned();
         check(

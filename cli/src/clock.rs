@@ -10,21 +10,18 @@ use serde::Deserialize;
 use windlass_cluster::{Connection, Settings};
 use windlass_engine::{Clock, SystemClock, Timestamp};
 
-use crate::app::App;
-
 /// The name of the kubeconfig's extension.
 const EXTENSION: &str = windlass_sim::serve::CLOCK_EXTENSION;
 
 /// What to work with on the cluster that the options lead to. Whatever is wrong with a kubeconfig is said when connecting.
-pub(crate) fn settings(app: &App) -> Settings {
-    match told(app) {
+pub(crate) fn settings(connection: &Connection) -> Settings {
+    match from_kubeconfig(connection) {
         Some(clock) => Settings::simulated(Arc::new(clock)),
         None => Settings::default(),
     }
 }
 
-fn told(app: &App) -> Option<StretchedClock> {
-    let connection = Connection { kubeconfig: app.global.kubeconfig.clone(), context: app.global.context.clone() };
+fn from_kubeconfig(connection: &Connection) -> Option<StretchedClock> {
     serde_json::from_value(connection.extension(EXTENSION)?).ok()
 }
 

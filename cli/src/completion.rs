@@ -8,10 +8,10 @@ use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
 use clap_complete::env::{CompleteEnv, Shells};
 use windlass_cluster::Connection;
 use windlass_engine::OpenRun;
+use windlass_runner::{JournalView, LATEST, local_time};
 
 use crate::app::journal_dir;
-use crate::books::{Books, LATEST};
-use crate::{help, words};
+use crate::help;
 
 /// The variable by which a shell's script asks.
 const VARIABLE: &str = "WINDLASS_COMPLETE";
@@ -79,9 +79,9 @@ fn value_of(typed: &[String], option: &str) -> Option<PathBuf> {
     None
 }
 
-fn books(typed: &[String]) -> Option<Books> {
+fn books(typed: &[String]) -> Option<JournalView> {
     let named = value_of(typed, "--journal").or_else(|| std::env::var_os("WINDLASS_JOURNAL").map(PathBuf::from));
-    Books::open(&journal_dir(named)?).ok()
+    JournalView::open(&journal_dir(named)?).ok()
 }
 
 /// Those that begin as what was typed.
@@ -96,7 +96,7 @@ fn runs(begun: &OsStr, any: bool) -> Vec<CompletionCandidate> {
     let mut runs = books.runs().runs;
     runs.retain(|run| any || run.ended.is_none());
     let latest = (any && !runs.is_empty()).then(|| (LATEST.to_owned(), "the newest run".to_owned()));
-    let about = |run: &OpenRun| format!("{}, {}", run.workflow, words::moment(run.started_at));
+    let about = |run: &OpenRun| format!("{}, {}", run.workflow, local_time::moment(run.started_at));
     fitting(begun, runs.iter().rev().map(|run| (format!("{:#}", run.run), about(run))).chain(latest))
 }
 

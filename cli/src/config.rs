@@ -10,10 +10,10 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, ValueEnum as _};
 use serde_json::{Map, Value};
 use windlass_activities::windows::Calendar;
+use windlass_runner::{Failure, Kind, local_time};
 
-use crate::failure::{Failure, Kind};
 use crate::ui::Format;
-use crate::{help, notify, text_file, words, zone};
+use crate::{help, notify, text_file, words};
 
 /// The variable that names another file; empty for none.
 const VARIABLE: &str = "WINDLASS_CONFIG";
@@ -178,7 +178,7 @@ impl Config {
 
     /// Looks at every value now, not in the night in which it is needed: the line, the mistake, and how to write it.
     fn check(&self) -> Result<(), (usize, String, String)> {
-        if let Err(error) = Calendar::from_flags(self.values("window"), self.values("blackout"), zone::name()) {
+        if let Err(error) = Calendar::from_flags(self.values("window"), self.values("blackout"), local_time::zone_name()) {
             let entry = self.entry("window").or(self.entry("blackout"));
             let failure = Failure::with_advice(Kind::Usage, &error.to_string(), "docs/windows.md describes the format");
             return Err((entry.map_or(1, |entry| entry.line), failure.message, failure.next));

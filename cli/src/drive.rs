@@ -1,151 +1,56 @@
-//! Driving runs in this process: the worker, its socket, and the view of both.
+//! Showing runs while a worker drives them, and how they stand afterwards.
 
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
+use std::path::Path;
 
 use windlass_cluster::shell::quote;
-use windlass_engine::control::{Request, What, text_digest};
-use windlass_engine::journal::{DiskJournal, Journal, RecoveryNote};
-use windlass_engine::remote::Listener;
 use windlass_engine::view::RunStatus;
-use windlass_engine::{
-    Clock, Event, OpenRun, Registry, RunEnd, RunId, Scrutiny, Until, Update, Worker, WorkerHandle, WorkerOptions, WorkerReport,
-};
+use windlass_engine::{OpenRun, RunEnd, RunId};
+use windlass_runner::{ActiveWorker, Failure, GatePolicy, Session, find_worker, local_time};
 
 use crate::app::App;
-use crate::books::{Books, worker_of};
-use crate::failure::{Exit, Failure, Kind, Outcome};
+use crate::exit::{Exit, Outcome};
 use crate::live::{Ending, Feed, Stage, Teller, watch_remote};
-use crate::mirror::Mirror;
 use crate::notify::Notifier;
-use crate::ownership::{self, Ownership};
 use crate::render::result::{follow_up, result, way_on};
 use crate::render::{change, logbook};
 use crate::ui::Ui;
-use crate::{tell, words};
+use crate::words;
 
-/// What is driven, and with what.
-pub(crate) struct Drive<'a> {
-    pub(crate) app: &'a App,
-    pub(crate) dir: PathBuf,
-    pub(crate) journal: DiskJournal,
-    pub(crate) registry: Registry,
-    pub(crate) clock: Arc<dyn Clock>,
-    /// The cluster that the worker works on.
-    pub(crate) cluster: String,
-    /// Only this run; all open runs of the cluster if absent.
-    pub(crate) only: Option<RunId>,
-    /// Not these: another journal goes on with them.
-    pub(crate) leave: BTreeSet<RunId>,
-    /// The hold on that cluster; a simulated one needs none.
-    pub(crate) ownership: Option<Ownership>,
-    /// Whether time jumps from event to event.
-    pub(crate) jumping: bool,
-    /// Whether every gate is approved after a while, as if a patient person sat there.
-    pub(crate) stand_in: bool,
-    /// The second place for the records.
-    pub(crate) mirror: Option<Mirror>,
+/// The runs after their worker has stopped.
+pub(crate) struct DriveOutcome {
+    ending: Ending,
+    runs: Vec<OpenRun>,
 }
 
-/// What became of it.
-pub(crate) struct Driven {
-    pub(crate) ending: Ending,
-    pub(crate) report: WorkerReport,
-}
+impl DriveOutcome {
+    pub(crate) fn conclude(&self, app: &App) -> Exit {
+        conclude(app, &self.runs, self.ending)
+    }
 
-impl Driven {
-    /// Says how one run stands; those that others handed over are theirs to ask about.
-    pub(crate) fn conclude_one(&self, app: &App, run: RunId) -> Exit {
-        let ours: Vec<OpenRun> = self.report.runs.iter().filter(|one| one.run == run).cloned().collect();
-        conclude(app, &ours, self.ending)
+    /// Leaves out the runs that other processes handed to the worker.
+    pub(crate) fn conclude_one(mut self, app: &App, run: RunId) -> Exit {
+        self.runs.retain(|driven| driven.run == run);
+        self.conclude(app)
     }
 }
 
-impl Drive<'_> {
-    /// Drives until every run has ended, is parked, or waits for a person who is not here.
-    pub(crate) async fn run(self) -> Result<Driven, Failure> {
-        say_recovery(&self.app.ui, &self.journal);
-        let listener = Listener::bind(&self.dir).map_err(|e| Failure::io("opening the socket in", &self.dir, &e))?;
-        let until = if self.app.ui.asks || self.stand_in { Until::Ended } else { Until::Settled };
-        let options = WorkerOptions {
-            build: env!("CARGO_PKG_VERSION").to_owned(),
-            host: tell::host(),
-            until,
-            cluster: Some(self.cluster.clone()),
-            only: self.only,
-            leave: self.leave,
-            epoch: self.ownership.as_ref().map(Ownership::epoch),
-            scrutiny: Scrutiny::default(),
-            barrier: self.mirror.as_ref().and_then(Mirror::barrier),
-            hook: None,
-        };
-        let mut stage = Stage::new(&self.app.ui, &self.dir, self.clock.clone(), self.only);
-        if self.jumping {
-            stage = stage.jumping();
-        }
-        // A rehearsal owns no cluster, and calls nobody.
-        if self.ownership.is_some() {
-            stage = stage.notifying(Notifier::driving(self.app, &self.dir));
-        }
-        let worker = Worker::new(Box::new(self.journal), self.registry, self.clock.clone(), options);
-        let handle = worker.handle();
-        if self.stand_in {
-            tokio::spawn(approve_all(handle.clone(), self.clock));
-        }
-        let stopping = self.ownership.as_ref().map(|held| tokio::spawn(held.stop_when_lost(handle.clone())));
-        let feed = Feed::Local(handle.watch());
-        let serving = tokio::spawn(listener.serve(handle.clone(), Some(self.cluster)));
-        let mut working = tokio::spawn(worker.run());
-        let watched = stage.watch(feed, &Teller::Local(handle), Some(&mut working)).await;
-        serving.abort();
-        let (ending, report) = match watched? {
-            (ending, Some(report)) => (ending, report),
-            (ending, None) => (ending, working.await.map_err(|e| broke_down(&e))?),
-        };
-        if let Some(mirror) = self.mirror {
-            mirror.finish(self.app).await;
-        }
-        if let Some(stopping) = stopping {
-            stopping.abort();
-        }
-        let lost = match self.ownership {
-            Some(held) => held.release(&self.app.ui).await,
-            None => None,
-        };
-        stage.notified().await;
-        let report = report.map_err(|windlass_engine::WorkerError::Journal(error)| error)?;
-        match lost {
-            // Whoever came after the last step of all took nothing away.
-            Some(lost) if report.runs.iter().any(|run| run.ended.is_none()) => Err(ownership::ousted(&lost)),
-            Some(_) | None => Ok(Driven { ending, report }),
-        }
-    }
+/// Drives until every run has ended, is parked, or waits for a person who is not here.
+pub(crate) async fn drive(app: &App, session: Session) -> Result<DriveOutcome, Failure> {
+    let dir = app.journal()?;
+    let stage = Stage::new(&app.ui, &dir, session.clock().clone(), session.only_run()).notifying(Notifier::driving(app, &dir));
+    show(stage, session.drive(gate_policy(&app.ui))?).await
 }
 
-/// How long the person of a rehearsal takes to do what a gate asks for.
-const DECIDING: Duration = Duration::from_secs(15 * 60);
-
-/// Approves every gate that opens, after a while.
-async fn approve_all(handle: WorkerHandle, clock: Arc<dyn Clock>) {
-    let mut updates = handle.watch();
-    while let Ok(update) = updates.recv().await {
-        let Update::Recorded(record) = update else { continue };
-        let (run, by) = (record.run, "rehearsal".to_owned());
-        if let Event::GateOpened { gate, text, .. } = &record.event {
-            clock.sleep_until(record.at.plus(DECIDING)).await;
-            let what = What::Approve { gate: gate.clone(), in_advance: false, seen: Some(text_digest(text)), plan: None };
-            // One that was approved in advance is open no longer.
-            let _ = handle.tell(Request { run, by, reason: Some("approved by the rehearsal".to_owned()), what }).await;
-        }
-    }
+pub(crate) fn gate_policy(ui: &Ui) -> GatePolicy {
+    if ui.asks { GatePolicy::Wait } else { GatePolicy::Stop }
 }
 
-/// What to say when the worker's task itself ended badly.
-pub(crate) fn broke_down(error: &tokio::task::JoinError) -> Failure {
-    let next = "`windlass resume`; no progress was lost. This is a bug in windlass, please report it";
-    Failure::new(Kind::Failed, format!("the worker crashed: {error}"), next)
+pub(crate) async fn show(mut stage: Stage<'_>, mut worker: ActiveWorker) -> Result<DriveOutcome, Failure> {
+    let handle = worker.handle().clone();
+    let ending = stage.watch(Feed::Local(handle.watch()), &Teller::Local(handle), Some(&mut worker)).await?;
+    let runs = worker.finish().await;
+    stage.notified().await;
+    Ok(DriveOutcome { ending, runs: runs? })
 }
 
 /// Follows a run that the worker of another process drives.
@@ -157,7 +62,7 @@ pub(crate) async fn follow(app: &App, dir: &Path, run: RunId) -> Outcome {
 /// Says how a run stands that another process drives. To stop watching stops nothing.
 async fn conclude_watched(app: &App, dir: &Path, run: Option<OpenRun>, ending: Ending) -> Exit {
     let Some(run) = run else { return Exit::NeedsPerson };
-    if ending == Ending::Interrupted && run.ended.is_none() && worker_of(dir).await.is_some() {
+    if ending == Ending::Interrupted && run.ended.is_none() && find_worker(dir).await.is_some() {
         app.ui.talk(&format!("run {:#} continues in its worker", run.run));
         app.ui.talk(&format!("next: windlass status --watch {:#}", run.run));
         return Exit::NeedsPerson;
@@ -167,36 +72,12 @@ async fn conclude_watched(app: &App, dir: &Path, run: Option<OpenRun>, ending: E
 
 /// Shows a run live while another process drives it; `false` if none does, or if it has ended.
 pub(crate) async fn watch(app: &App, run: &str) -> Result<bool, Failure> {
-    let books = Books::open(&app.journal()?)?;
+    let books = app.runner.view()?;
     let run = books.resolve(run)?;
     if books.worker().await.is_none() || books.run(run)?.view.state.ended.is_some() {
         return Ok(false);
     }
     follow(app, &books.dir, run).await.map(|_| true)
-}
-
-/// Says what opening the journal had to repair.
-fn say_recovery(ui: &Ui, journal: &DiskJournal) {
-    for note in journal.recovery() {
-        match note {
-            RecoveryNote::TailCut { segment, bytes, last_good } => ui.talk(&format!(
-                "journal: removed an incomplete last write from {} ({bytes} bytes after record {last_good}); no progress was lost",
-                segment.display()
-            )),
-            // A new journal has no store yet; that is no news.
-            RecoveryNote::StoreRebuilt { .. } if journal.incarnation() == 1 => {}
-            RecoveryNote::StoreRebuilt { reason, records, moved_to } => {
-                let moved = moved_to.as_ref().map(|path| format!("; the old one was moved to {}", path.display())).unwrap_or_default();
-                ui.talk(&format!("journal: rebuilt the index of {records} records: {reason}{moved}"));
-            }
-            RecoveryNote::StoreLost { reason } => {
-                ui.talk(&format!("journal: the index can't be used, reading runs takes longer: {reason}"));
-            }
-            RecoveryNote::StoreCaughtUp { records } => {
-                tracing::debug!(records, "added the last records, which the store lacked");
-            }
-        }
-    }
 }
 
 /// Says how the runs stand and what to type next; the exit code is that of the worst.
@@ -247,14 +128,14 @@ fn conclusion(run: &OpenRun, ending: Ending) -> (String, Vec<String>, Exit) {
             };
             let (error, again) = way_on(&error);
             let again = again.map(|command| format!("{command}    # finishes the paused pools"));
-            let error = if error == status.as_str() { String::new() } else { format!(": {}", words::local_times(&error)) };
+            let error = if error == status.as_str() { String::new() } else { format!(": {}", local_time::local_times(&error)) };
             let next = std::iter::once(format!("windlass history {id:#}")).chain(again).collect();
             (format!("run {id:#} {status} after {took}{error}"), next, Exit::RunFailed)
         }
         RunStatus::Parked => {
             let why = logbook::standstill(run).unwrap_or_default();
             (
-                format!("run {id:#} is parked: {}", words::local_times(&why)),
+                format!("run {id:#} is parked: {}", local_time::local_times(&why)),
                 vec![format!("windlass explain {id:#}")],
                 Exit::NeedsPerson,
             )

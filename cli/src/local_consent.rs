@@ -1,10 +1,7 @@
 //! Trusting a plan for the cluster is not letting its author run programs here: that is asked for separately, before anything is used.
 
-use windlass_cluster::Cluster;
-use windlass_engine::OpenRun;
-use windlass_workflows::local::LocalUse;
+use windlass_runner::{Failure, Kind, LocalUseApprover, RunnerFuture};
 
-use crate::failure::{Failure, Kind};
 use crate::procedure::typed;
 use crate::render::essentials;
 use crate::ui::Ui;
@@ -41,15 +38,14 @@ impl LocalConsent {
     }
 }
 
-/// Probes that may not be sent would park the run in the middle of a window.
-pub(crate) fn refuse_plain_http(uses: &LocalUse, cluster: &Cluster) -> Result<(), Failure> {
-    let refused = |why| Failure::with_advice(Kind::Usage, &format!("probes: {why}"), "fix this, then retry");
-    uses.check_transport(cluster.plain_http()).map_err(refused)
+/// Asks on the terminal, unless `--allow-local` has the answer.
+pub(crate) struct ConsentPrompt<'a> {
+    pub(crate) ui: &'a Ui,
+    pub(crate) consent: &'a LocalConsent,
 }
 
-/// An open run continues all the same: it may have no probe left, or be on its way to a cancellation.
-pub(crate) fn warn_of_plain_http(ui: &Ui, run: &OpenRun, cluster: &Cluster) {
-    if let Err(why) = LocalUse::of(&run.workflow, &run.input).check_transport(cluster.plain_http()) {
-        ui.insist(&format!("warning: run {:#} will park at its next probe: {why}", run.run));
+impl LocalUseApprover for ConsentPrompt<'_> {
+    fn approve<'a>(&'a self, source: &'a str, uses: &'a [String]) -> RunnerFuture<'a, ()> {
+        Box::pin(self.consent.require(self.ui, source, uses))
     }
 }

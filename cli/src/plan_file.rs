@@ -13,10 +13,10 @@ use windlass_cluster::encoding::decode;
 use windlass_cluster::shell::quote;
 use windlass_engine::journal::private;
 use windlass_engine::{Json, Timestamp};
+use windlass_runner::{Failure, Kind, local_time};
 use windlass_workflows::{PlanFile, PlanFileError};
 
-use crate::failure::{Failure, Kind};
-use crate::{text_file, words};
+use crate::text_file;
 
 /// A plan file larger than this is none.
 const MOST_BYTES: u64 = 16 * 1024 * 1024;
@@ -62,7 +62,7 @@ fn refused(path: &Path, error: &PlanFileError) -> Failure {
     let name = path.display();
     match error {
         PlanFileError::Expired { made_at, expires_at } => {
-            let (made, expired) = (words::moment(*made_at), words::moment(*expires_at));
+            let (made, expired) = (local_time::moment(*made_at), local_time::moment(*expires_at));
             Failure::usage(format!("{name}, made at {made}, expired at {expired}"), NEXT)
         }
         PlanFileError::Stranger { by, .. } => {

@@ -10,6 +10,7 @@ use chrono::{DateTime, Utc};
 use windlass_activities::parse;
 use windlass_cluster::openstack::{CloudAccess, Secret};
 use windlass_engine::{Clock, Timestamp};
+use windlass_runner::{Failure, Kind};
 use windlass_sim::hazards::{self, Faults};
 use windlass_sim::kube_ovn::real::{RealRaft, Settings};
 use windlass_sim::kube_ovn::{self, KubeOvnShape};
@@ -19,7 +20,6 @@ use windlass_sim::shape::{NetworkPlugin, PoolShape};
 use windlass_sim::snapshot::Snapshot;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
-use crate::failure::{Failure, Kind};
 use crate::ui::Ui;
 use crate::words::Lines as _;
 

@@ -1,9 +1,7 @@
 //! The run that a command steers, and the gate or step of it. Where one run is open, it need not be named.
 
 use windlass_engine::RunId;
-
-use crate::books::Books;
-use crate::failure::{Failure, Kind};
+use windlass_runner::{Failure, JournalView, Kind};
 
 /// What `RUN GATE`, `RUN STEP`, or either word alone means.
 #[derive(PartialEq, Eq, Debug)]
@@ -14,7 +12,7 @@ pub(crate) struct Target {
 
 impl Target {
     /// Reads one or two words. One that names no run is a part of the only open run.
-    pub(crate) fn of(books: &Books, first: Option<&str>, second: Option<&str>) -> Result<Self, Failure> {
+    pub(crate) fn of(books: &JournalView, first: Option<&str>, second: Option<&str>) -> Result<Self, Failure> {
         let Some(word) = first.filter(|_| second.is_none()) else {
             return Ok(Self { run: books.resolve_or_open(first)?, part: second.map(str::to_owned) });
         };
@@ -25,7 +23,7 @@ impl Target {
     }
 
     /// As [`of`](Self::of), where a step must be named.
-    pub(crate) fn step(books: &Books, first: &str, second: Option<&str>) -> Result<(RunId, String), Failure> {
+    pub(crate) fn step(books: &JournalView, first: &str, second: Option<&str>) -> Result<(RunId, String), Failure> {
         let Self { run, part } = Self::of(books, Some(first), second)?;
         let step = part.ok_or_else(|| {
             Failure::usage("no step is named", format!("`windlass status {run:#}` shows the open steps and their numbers"))

@@ -5,8 +5,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use windlass_cluster::encoding::decode;
-
-use crate::failure::{Failure, Kind};
+use windlass_runner::{Failure, Kind};
 
 /// What people write by hand has some hundred lines; this is another sort of file.
 const LARGEST: u64 = 256 * 1024;

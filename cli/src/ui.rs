@@ -6,8 +6,8 @@ use clap::ValueEnum;
 use console::{Style, Term};
 use serde::Serialize;
 use windlass_engine::secrets::scrub;
+use windlass_runner::{Failure, Kind};
 
-use crate::failure::{Failure, Kind};
 use crate::printable::{Printable, visible};
 use crate::render::wrap::wrap;
 use crate::terminal;

@@ -7,8 +7,8 @@ use std::ffi::OsString;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgMatches, Command};
 use windlass_cluster::shell;
+use windlass_runner::Failure;
 
-use crate::failure::Failure;
 use crate::help;
 
 /// The commands that may be proposed as they are: they change no cluster and no run.

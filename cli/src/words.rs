@@ -1,11 +1,7 @@
 //! Times and durations in words.
 
-use std::borrow::Cow;
-use std::sync::LazyLock;
 use std::time::Duration;
 
-use chrono::{DateTime, Local, NaiveDateTime};
-use regex::{Captures, Regex};
 use windlass_engine::{Effect, Timestamp};
 
 use crate::printable::visible;
@@ -46,52 +42,6 @@ pub(crate) fn elapsed(length: Duration) -> String {
     let seconds = length.as_secs();
     let (hours, minutes, seconds) = (seconds / 3600, seconds % 3600 / 60, seconds % 60);
     if hours == 0 { format!("{minutes}:{seconds:02}") } else { format!("{hours}:{minutes:02}:{seconds:02}") }
-}
-
-fn local(at: Timestamp) -> DateTime<Local> {
-    at.to_datetime().with_timezone(&Local)
-}
-
-/// The local day.
-pub(crate) fn day(at: Timestamp) -> String {
-    local(at).format("%Y-%m-%d").to_string()
-}
-
-/// The local time of day, where the zone is named beside it: see [`zone`].
-pub(crate) fn clock(at: Timestamp) -> String {
-    local(at).format("%H:%M:%S").to_string()
-}
-
-/// What the local zone is called at a time: `CET`.
-pub(crate) fn zone(at: Timestamp) -> String {
-    crate::zone::abbreviation(&local(at))
-}
-
-/// The local day and time, where the zone is named beside it.
-pub(crate) fn minute(at: Timestamp) -> String {
-    local(at).format("%Y-%m-%d %H:%M").to_string()
-}
-
-/// The local day and time with the zone: `2026-12-22 23:06 CET`.
-pub(crate) fn moment(at: Timestamp) -> String {
-    format!("{} {}", minute(at), zone(at))
-}
-
-/// A time beside another one that stands in full: only the time of day if both are on one day.
-pub(crate) fn moment_near(at: Timestamp, near: Timestamp) -> String {
-    if day(at) == day(near) { clock(at) } else { moment(at) }
-}
-
-/// A recorded text with its times in the local zone. They are recorded in UTC: `2026-12-22 22:06:05Z`,
-/// `2026-12-22 22:06 UTC`, or in RFC 3339.
-pub(crate) fn local_times(text: &str) -> Cow<'_, str> {
-    static UTC: LazyLock<Option<Regex>> =
-        LazyLock::new(|| Regex::new(r"\b(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::\d\d(?:\.\d+)?)?(?:Z| UTC)\b").ok());
-    let Some(utc) = UTC.as_ref() else { return Cow::Borrowed(text) };
-    utc.replace_all(text, |found: &Captures| {
-        let at = NaiveDateTime::parse_from_str(&format!("{} {}", &found[1], &found[2]), "%Y-%m-%d %H:%M");
-        at.map_or_else(|_| found[0].to_owned(), |at| moment(at.and_utc().into()))
-    })
 }
 
 /// What was there before a temporary change: ` (was 3)`; nothing where that goes without saying.
@@ -143,19 +93,6 @@ mod tests {
         check(3600, "1 h", "1:00:00");
         check(11_525, "3 h 12 min", "3:12:05");
         check(187_200, "2 d 4 h", "52:00:00");
-    }
-
-    #[test]
-    fn recorded_times_are_told_in_the_zone_of_all_others() {
-        let at = Timestamp::from(NaiveDateTime::default().and_utc());
-        let check = |text: &str, expect: &str| assert_eq!(local_times(text), expect);
-        check("away since 1970-01-01 00:00:59Z, with 2 nodes", &format!("away since {}, with 2 nodes", moment(at)));
-        check("(1970-01-01 00:00Z)", &format!("({})", moment(at)));
-        check("ends at 1970-01-01 00:00 UTC", &format!("ends at {}", moment(at)));
-        check("at 1970-01-01T00:00:00.123Z.", &format!("at {}.", moment(at)));
-        check("1970-13-01 00:00Z", "1970-13-01 00:00Z");
-        check("2026-12-22 is a day", "2026-12-22 is a day");
-        check("release 4.18.5, 22:06Z", "release 4.18.5, 22:06Z");
     }
 
     #[test]

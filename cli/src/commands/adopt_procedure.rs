@@ -2,7 +2,7 @@
 
 use crate::app::App;
 use crate::commands::start::{self, Consent};
-use crate::failure::Outcome;
+use crate::exit::Outcome;
 use crate::procedure::Begun;
 
 /// Continue a network migration that was started by hand, without windlass.

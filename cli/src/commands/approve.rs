@@ -4,14 +4,13 @@ use windlass_cluster::shell::quote;
 use windlass_engine::RunId;
 use windlass_engine::control::{What, text_digest};
 use windlass_engine::view::GateView;
+use windlass_runner::{Failure, JournalView, Kind, local_time, user_request};
 
 use crate::app::App;
-use crate::books::Books;
-use crate::commands::resume::plan_of;
-use crate::failure::{Exit, Failure, Kind, Outcome};
+use crate::exit::{Exit, Outcome};
 use crate::printable::quoted;
+use crate::steer;
 use crate::target::Target;
-use crate::{clock, tell, words};
 
 /// Approve an open gate. The run continues at once if a worker drives it.
 ///
@@ -34,8 +33,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let dir = app.journal()?;
-    let books = Books::open(&dir)?;
+    let books = app.runner.view()?;
     let Target { run, part } = Target::of(&books, args.run.as_deref(), args.gate.as_deref())?;
     if let Some(named) = &args.plan {
         same_plan(&books, run, named)?;
@@ -49,7 +47,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let text = view.open_gates().find(|open| open.name == gate).map(|open| open.text.clone());
     let shown = text.as_deref().map(text_digest);
     if let (Some(text), Some(digest)) = (&text, &shown) {
-        for line in &quoted(&words::local_times(text)) {
+        for line in &quoted(&local_time::local_times(text)) {
             app.ui.talk(line);
         }
         app.ui.talk(&format!("digest {digest}"));
@@ -63,9 +61,9 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     }
     let seen = args.digest.map(|digest| digest.trim().to_ascii_lowercase()).or(shown);
     let what = What::Approve { gate: gate.clone(), in_advance: false, seen, plan: args.plan };
-    let told = tell::tell(&dir, &clock::settings(app).clock, tell::request(run, args.reason, what)).await?;
+    let delivery = app.runner.send(user_request(run, args.reason, what), &app.clock()).await?;
     app.ui.talk(&format!("run {run:#}: gate {gate} approved"));
-    told.next(app, run);
+    steer::print_next(app, run, delivery);
     Ok(Exit::Done)
 }
 
@@ -98,8 +96,8 @@ pub(super) async fn confirms(app: &App, question: &str, command: String) -> Resu
     Ok(agreed)
 }
 
-fn same_plan(books: &Books, run: RunId, named: &str) -> Result<(), Failure> {
-    match plan_of(books, run) {
+fn same_plan(books: &JournalView, run: RunId, named: &str) -> Result<(), Failure> {
+    match books.plan_of(run) {
         Some(plan) if plan.digest == named => Ok(()),
         Some(plan) => Err(Failure::usage(
             format!("run {run:#} follows plan {}, not {named}", plan.digest),

@@ -3,9 +3,8 @@
 use windlass_engine::control::What;
 
 use crate::app::App;
-use crate::books::Books;
-use crate::failure::Outcome;
-use crate::tell;
+use crate::exit::Outcome;
+use crate::steer;
 
 /// Cancel a run: it stops waiting, reverts its temporary changes and ends.
 #[derive(clap::Args)]
@@ -18,6 +17,6 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let run = Books::open(&app.journal()?)?.resolve_or_open(args.run.as_deref())?;
-    tell::carry_out(app, run, args.reason, What::Cancel, "cancellation recorded").await
+    let run = app.runner.view()?.resolve_or_open(args.run.as_deref())?;
+    steer::send(app, run, args.reason, What::Cancel, "cancellation recorded").await
 }

@@ -1,11 +1,10 @@
 //! `windlass check`
 
 use windlass_engine::{OpenRun, Record};
+use windlass_runner::{Failure, Kind, offline_registry};
 
 use crate::app::App;
-use crate::books::Books;
-use crate::failure::{Exit, Failure, Kind, Outcome};
-use crate::procedure;
+use crate::exit::{Exit, Outcome};
 use crate::render::check::{Verdict, table};
 use crate::ui::Format;
 use crate::words;
@@ -20,9 +19,9 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(app: &App, args: &Args) -> Outcome {
-    let books = Books::open(&app.journal()?)?;
+    let books = app.runner.view()?;
     let only = args.run.as_ref().map(|run| books.resolve(run)).transpose()?;
-    let registry = procedure::catalogue();
+    let registry = offline_registry();
     let read = books.runs();
     let wanted = |run: &OpenRun| only.map_or(run.ended.is_none(), |only| only == run.run);
     let mut verdicts = Vec::new();

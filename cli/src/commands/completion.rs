@@ -1,10 +1,11 @@
 //! `windlass completion`
 
 use clap::builder::PossibleValuesParser;
+use windlass_runner::Failure;
 
 use crate::app::App;
 use crate::completion;
-use crate::failure::{Exit, Failure, Outcome};
+use crate::exit::{Exit, Outcome};
 
 /// Print the script that makes a shell complete commands, options, runs, gates, steps and contexts.
 #[derive(clap::Args)]

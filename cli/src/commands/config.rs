@@ -6,10 +6,11 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use serde_json::{Map, json};
+use windlass_runner::Failure;
 
 use crate::app::App;
 use crate::config::{Config, SETTINGS, template};
-use crate::failure::{Exit, Failure, Outcome};
+use crate::exit::{Exit, Outcome};
 use crate::render::columns::columns;
 use crate::ui::Format;
 

@@ -1,11 +1,11 @@
 //! `windlass explain`
 
 use serde_json::json;
+use windlass_runner::LATEST;
 
 use crate::app::App;
-use crate::books::LATEST;
 use crate::commands::status::Found;
-use crate::failure::Outcome;
+use crate::exit::Outcome;
 use crate::render::explain::explain;
 use crate::ui::Format;
 

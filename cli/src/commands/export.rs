@@ -8,10 +8,10 @@ use windlass_cluster::shell::quote;
 use windlass_engine::RunId;
 use windlass_engine::archive::{Export, ExportError, Exported, Redactor, export};
 use windlass_engine::journal::{JournalReader, refuse_newer};
+use windlass_runner::{Failure, JournalView, Kind, no_such_run};
 
 use crate::app::App;
-use crate::books::{Books, no_such_run};
-use crate::failure::{Exit, Failure, Kind, Outcome};
+use crate::exit::{Exit, Outcome};
 use crate::plan_file::SigningKey;
 use crate::ui::Ui;
 use crate::{text_file, words};
@@ -39,7 +39,7 @@ pub(crate) struct Args {
 
 pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     let dir = app.journal()?;
-    let books = Books::open(&dir)?;
+    let books = JournalView::open(&dir)?;
     let run = books.resolve(&args.run)?;
     // What begins behind damage is not there for us.
     books.records_of(run).next().ok_or_else(|| no_such_run(&args.run))??;

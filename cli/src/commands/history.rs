@@ -8,15 +8,15 @@ use serde_json::Value;
 use windlass_cluster::shell::quote;
 use windlass_engine::remote::{Remote, Watch};
 use windlass_engine::{Record, Timestamp};
+use windlass_runner::{Failure, JournalView, LATEST, no_such_run};
 
 use crate::app::App;
 use crate::archive_file::{self, Trust};
-use crate::books::{Books, LATEST, no_such_run};
-use crate::failure::{Exit, Failure, Outcome};
+use crate::exit::{Exit, Outcome};
 use crate::render::history::Flattener;
 use crate::render::logbook::{Entry, Logbook};
+use crate::since;
 use crate::ui::{Format, Ui};
-use crate::{clock, since};
 
 /// Show what happened in a run: one line per event, or with `-o json` one object per line.
 #[derive(clap::Args)]
@@ -42,14 +42,14 @@ pub(crate) struct Args {
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let since = args.since.as_ref().map(|text| since::parse(text, clock::settings(app).clock.now())).transpose();
+    let since = args.since.as_ref().map(|text| since::parse(text, app.clock().now())).transpose();
     let since = since.map_err(|e| Failure::usage(e, "windlass history --help"))?;
     let mut printer = Printer::new(&app.ui, args, since);
     let file = Path::new(&args.run);
     if file.is_file() {
         return print_file(app, file, printer);
     }
-    let books = Books::open(&app.journal()?)?;
+    let books = app.runner.view()?;
     let run = books.resolve(&args.run)?;
     let mut records = books.records_of(run);
     let mut ended = None;
@@ -107,7 +107,7 @@ struct News {
 
 impl News {
     /// Waits for news; `false` if there is no worker that could have any.
-    async fn wait(&mut self, books: &Books) -> bool {
+    async fn wait(&mut self, books: &JournalView) -> bool {
         if let Some(watch) = &mut self.watch {
             match tokio::time::timeout(LOOK_AGAIN, watch.next()).await {
                 Ok(Ok(Some(_))) | Err(_) => {}

@@ -1,16 +1,14 @@
 //! `windlass import`
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use windlass_cluster::shell::quote;
-use windlass_engine::archive::{Archive, ImportError, import_run};
-use windlass_engine::journal::Journal;
+use windlass_engine::archive::Archive;
+use windlass_runner::Failure;
 
 use crate::app::App;
 use crate::archive_file::{self, Trust};
-use crate::failure::{Exit, Failure, Kind, Outcome};
-use crate::intake::Intake;
-use crate::{clock, tell, words};
+use crate::exit::{Exit, Outcome};
+use crate::words;
 
 /// Import the exported history of a finished run. It must be complete, unredacted and signed with a known key.
 #[derive(clap::Args)]
@@ -23,27 +21,11 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(app: &App, args: &Args) -> Outcome {
-    let dir = app.journal()?;
+    app.journal()?;
     let (archive, records) = archive_file::read_all(&args.file)?;
     refuse(app, args, &archive)?;
     let run = archive.run;
-    let mut journal = tell::open(&dir, &clock::settings(app).clock)?;
-    let file = std::path::absolute(&args.file).unwrap_or_else(|_| args.file.clone());
-    let intake = Intake::begin(&dir, run, format!("windlass import {}", quote(file.display())))?;
-    let taken = match import_run(&mut journal, records) {
-        Ok(new) => {
-            intake.end()?;
-            new
-        }
-        // Nobody knows how much of it the journal has now: the mark stays.
-        Err(ImportError::Journal(error)) => return Err(error.into()),
-        Err(error) => {
-            intake.give_up()?;
-            return Err(refused(&args.file, &archive, &error));
-        }
-    };
-    Box::new(journal).close()?;
-    match taken {
+    match app.runner.import(&args.file, run, records, &app.clock())? {
         0 => app.ui.talk(&format!("run {run:#} is already in this journal")),
         new => {
             app.ui.talk(&format!("run {run:#}: {} imported; `windlass history {run:#}` shows them", words::count(new, "event")));
@@ -73,14 +55,4 @@ fn refuse(app: &App, args: &Args, archive: &Archive) -> Result<(), Failure> {
         return Err(Failure::usage(message, "to take over an open run, use `windlass adopt --from MIRROR`"));
     }
     Ok(())
-}
-
-fn refused(file: &Path, archive: &Archive, error: &ImportError) -> Failure {
-    let message = format!("{}: {error}", file.display());
-    match error {
-        ImportError::Differs { .. } => Failure::usage(message, format!("compare it with `windlass history {:#}`", archive.run)),
-        ImportError::Empty | ImportError::NoHistory { .. } | ImportError::Journal(_) => {
-            Failure::new(Kind::Damaged, message, "export it again from its journal")
-        }
-    }
 }

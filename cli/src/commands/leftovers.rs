@@ -2,10 +2,10 @@
 
 use windlass_engine::OpenRun;
 use windlass_engine::journal::{JournalError, JournalReader};
+use windlass_runner::JournalView;
 
 use crate::app::App;
-use crate::books::Books;
-use crate::failure::{Exit, Outcome};
+use crate::exit::{Exit, Outcome};
 use crate::render::leftovers::{Leftover, text};
 use crate::ui::Format;
 
@@ -18,7 +18,7 @@ pub(crate) fn run(app: &App, _: &Args) -> Outcome {
     let (leftovers, damage) = if matches!(JournalReader::open(&dir), Err(JournalError::Missing { .. })) {
         (Vec::new(), None)
     } else {
-        let books = Books::open(&dir)?;
+        let books = JournalView::open(&dir)?;
         let mut read = books.runs();
         if read.runs.iter().any(|run| run.ended.is_some() && !run.held.is_empty()) {
             forget_taken_over(&books, &mut read.runs);
@@ -39,7 +39,7 @@ pub(crate) fn run(app: &App, _: &Args) -> Outcome {
 }
 
 /// What an ended run left and a later one took over is that one's to revert.
-fn forget_taken_over(books: &Books, runs: &mut [OpenRun]) {
+fn forget_taken_over(books: &JournalView, runs: &mut [OpenRun]) {
     let holders = books.last_holders(runs);
     for run in runs.iter_mut().filter(|run| run.ended.is_some()) {
         let (id, cluster) = (run.run, run.cluster.clone());

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use windlass_engine::journal::{JournalError, JournalReader, LockOwner};
 use windlass_engine::{OpenRun, RunId};
+use windlass_runner::{JournalView, ReadRuns, is_interrupted};
 
 use crate::app::App;
-use crate::books::{Books, Runs, is_interrupted};
-use crate::failure::{Exit, Outcome};
+use crate::exit::{Exit, Outcome};
 use crate::live::Screen;
 use crate::printable::visible;
 use crate::render::list::{Item, table};
@@ -43,7 +43,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         app.ui.talk(&format!("there is no journal at {} yet; `windlass start` creates one", dir.display()));
         return Ok(Exit::Done);
     }
-    let books = Books::open(&dir)?;
+    let books = JournalView::open(&dir)?;
     if args.watch {
         return watch(app, args, &books).await;
     }
@@ -62,7 +62,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 }
 
 /// Prints the list again whenever it changes, in place on a terminal.
-async fn watch(app: &App, args: &Args, books: &Books) -> Outcome {
+async fn watch(app: &App, args: &Args, books: &JournalView) -> Outcome {
     let mut screen = (app.ui.format == Format::Table && app.ui.draws && app.ui.out_width().is_some()).then(Screen::new);
     let mut printed = String::new();
     loop {
@@ -97,13 +97,13 @@ async fn watch(app: &App, args: &Args, books: &Books) -> Outcome {
 
 /// The runs that are shown.
 struct List {
-    read: Runs,
+    read: ReadRuns,
     worker: Option<LockOwner>,
     folded: usize,
 }
 
 impl List {
-    async fn read(app: &App, args: &Args, books: &Books) -> Self {
+    async fn read(app: &App, args: &Args, books: &JournalView) -> Self {
         let mut read = books.runs();
         read.runs.retain(|run| !args.open || run.ended.is_none());
         // Programs and files get everything.

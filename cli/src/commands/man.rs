@@ -2,8 +2,10 @@
 
 use std::path::PathBuf;
 
+use windlass_runner::Failure;
+
 use crate::app::App;
-use crate::failure::{Exit, Failure, Outcome};
+use crate::exit::{Exit, Outcome};
 use crate::help;
 
 /// Write one man page for each command and workflow.

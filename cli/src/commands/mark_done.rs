@@ -2,12 +2,12 @@
 
 use windlass_engine::Json;
 use windlass_engine::control::What;
+use windlass_runner::Failure;
 
 use crate::app::App;
-use crate::books::Books;
-use crate::failure::{Failure, Outcome};
+use crate::exit::Outcome;
+use crate::steer;
 use crate::target::Target;
-use crate::tell;
 
 /// Record that a step was done by hand, with the evidence; the run continues with the next one.
 #[derive(clap::Args)]
@@ -32,10 +32,10 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let output = args.result.as_deref().map(json).transpose()?;
-    let (run, step) = Target::step(&Books::open(&app.journal()?)?, &args.run, args.step.as_deref())?;
+    let (run, step) = Target::step(&app.runner.view()?, &args.run, args.step.as_deref())?;
     let done = format!("step {step} marked as done");
     let what = What::MarkDone { step, evidence: args.evidence, output };
-    tell::carry_out(app, run, Some(args.reason), what, &done).await
+    steer::send(app, run, Some(args.reason), what, &done).await
 }
 
 fn json(text: &str) -> Result<Json, Failure> {

@@ -39,7 +39,7 @@ mod version;
 use clap::Subcommand;
 
 use crate::app::App;
-use crate::failure::Outcome;
+use crate::exit::Outcome;
 
 /// The commands. `help.rs` groups them.
 #[derive(Subcommand)]
@@ -128,11 +128,11 @@ impl Command {
         match self {
             Self::Rehearse(args) => Box::pin(rehearse::run(app, args)).await,
             Self::Plan(args) => plan::run(app, &args).await,
-            Self::Preflight(args) => Box::pin(preflight::run(app, &args)).await,
+            Self::Preflight(args) => preflight::run(app, &args).await,
             Self::Start(args) => start::run(app, &args).await,
             Self::Resume(args) => resume::run(app, &args).await,
             Self::Adopt(args) => adopt::run(app, &args).await,
-            Self::AdoptProcedure(args) => Box::pin(adopt_procedure::run(app, &args)).await,
+            Self::AdoptProcedure(args) => adopt_procedure::run(app, &args).await,
             Self::List(args) => list::run(app, &args).await,
             Self::Status(args) => status::run(app, &args).await,
             Self::History(args) => history::run(app, &args).await,

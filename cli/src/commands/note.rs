@@ -1,12 +1,12 @@
 //! `windlass note`
 
 use windlass_engine::control::What;
+use windlass_runner::Failure;
 
 use crate::app::App;
-use crate::books::Books;
-use crate::failure::{Failure, Outcome};
+use crate::exit::Outcome;
+use crate::steer;
 use crate::target::Target;
-use crate::tell;
 
 /// Add a note to the history of a run.
 #[derive(clap::Args)]
@@ -21,7 +21,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let Target { run, part } = Target::of(&Books::open(&app.journal()?)?, Some(&args.run), args.text.as_deref())?;
+    let Target { run, part } = Target::of(&app.runner.view()?, Some(&args.run), args.text.as_deref())?;
     let text = part.ok_or_else(|| Failure::usage("the note has no text", format!("windlass note {run:#} '…'")))?;
-    tell::carry_out(app, run, None, What::Note { text }, "note added").await
+    steer::send(app, run, None, What::Note { text }, "note added").await
 }

@@ -3,9 +3,8 @@
 use windlass_engine::control::What;
 
 use crate::app::App;
-use crate::books::Books;
-use crate::failure::Outcome;
-use crate::tell;
+use crate::exit::Outcome;
+use crate::steer;
 
 /// Pause a run: running steps finish, no new steps or attempts start.
 #[derive(clap::Args)]
@@ -18,7 +17,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let run = Books::open(&app.journal()?)?.resolve_or_open(args.run.as_deref())?;
+    let run = app.runner.view()?.resolve_or_open(args.run.as_deref())?;
     let done = format!("paused; `windlass unpause {run:#}` lifts the pause");
-    tell::carry_out(app, run, Some(args.reason), What::Pause, &done).await
+    steer::send(app, run, Some(args.reason), What::Pause, &done).await
 }

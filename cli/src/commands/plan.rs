@@ -4,17 +4,17 @@ use std::path::PathBuf;
 
 use windlass_cluster::shell::quote;
 use windlass_engine::journal::refuse_newer;
+use windlass_runner::{BlockingRun, Failure, Kind, PreparedRun, current_user};
 use windlass_workflows::PlanFile;
 
 use crate::app::App;
-use crate::failure::{Exit, Failure, Kind, Outcome};
-use crate::open_run::{self, OpenHere};
+use crate::exit::{Exit, Outcome};
 use crate::plan_file::{self, SigningKey};
-use crate::procedure::{Prepared, Procedure};
+use crate::procedure::Procedure;
 use crate::progress::Reading;
 use crate::render::plan::Layout;
 use crate::ui::Format;
-use crate::{clock, render, tell, words};
+use crate::{render, words};
 
 /// Show what a workflow would do on this cluster, and how long it takes. Changes nothing.
 #[derive(clap::Args)]
@@ -39,22 +39,20 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         // The key that signs the file lies beside the journal.
         refuse_newer(&app.journal()?)?;
     }
-    let settings = clock::settings(app);
-    let clock = settings.clock.clone();
-    let (cluster, open) = open_run::connect_and_say(app, settings).await?;
+    let (planner, open) = app.planner().await?;
     // What is wrong with the command line is not because of an open run.
     args.workflow.input()?;
     let explained = |failure| match &open {
         Some(open) => open.explains(failure),
         None => failure,
     };
-    let reading = Reading::of(&cluster, &app.ui);
-    let prepared = args.workflow.prepare(&cluster, &clock).await.map_err(explained)?;
+    let reading = Reading::of(planner.cluster(), &app.ui);
+    let prepared = args.workflow.prepare(&planner).await.map_err(explained)?;
     drop(reading);
-    let Prepared { plan, outline, .. } = &prepared;
+    let PreparedRun { plan, outline, .. } = &prepared;
     match app.ui.format {
         Format::Table => {
-            let (width, open_run) = (app.ui.out_width(), open.as_ref().map(OpenHere::id));
+            let (width, open_run) = (app.ui.out_width(), open.as_ref().map(BlockingRun::id));
             let layout = Layout { width, in_full: args.requests || app.ui.verbose(), requests: args.requests, open_run };
             app.ui.data(&render::plan::text(plan, outline, layout))?;
         }
@@ -67,7 +65,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     if let Some(path) = &args.out {
         let dir = app.journal()?;
         let key = SigningKey::of(&dir)?;
-        let file = PlanFile::new(prepared.plan.clone(), &prepared.input, tell::who(), clock.now(), valid);
+        let file = PlanFile::new(prepared.plan.clone(), &prepared.input, current_user(), planner.now(), valid);
         plan_file::write(file, path, &key)?;
         let path = quote(path.display());
         app.ui.talk(&format!("plan {} is in {path}, signed with your key {}", prepared.plan.digest, key.public()));

@@ -1,16 +1,14 @@
 //! `windlass preflight`
 
 use windlass_activities::preflight::PreflightReport;
+use windlass_runner::{Failure, Kind};
 
 use crate::app::App;
-use crate::clock;
-use crate::failure::{Exit, Failure, Kind, Outcome};
-use crate::open_run;
+use crate::exit::{Exit, Outcome};
 use crate::procedure::Procedure;
 use crate::progress::Reading;
-use crate::render;
 use crate::ui::Format;
-use crate::words;
+use crate::{render, words};
 
 /// Check whether a workflow can start on this cluster, and predict how each node drains. Changes nothing; exits with code 1 if a check fails.
 #[derive(clap::Args)]
@@ -21,11 +19,9 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let settings = clock::settings(app);
-    let clock = settings.clock.clone();
-    let (cluster, open) = open_run::connect_and_say(app, settings).await?;
-    let reading = Reading::of(&cluster, &app.ui);
-    let mut report = args.workflow.preflight(&cluster, &clock).await?;
+    let (planner, open) = app.planner().await?;
+    let reading = Reading::of(planner.cluster(), &app.ui);
+    let mut report = planner.preflight(args.workflow.input()?).await?;
     drop(reading);
     if let Some(open) = &open {
         open.explains_checks(&mut report);

@@ -5,13 +5,13 @@ use serde_json::{Value, json};
 use windlass_activities::ovn::OvnNamespace;
 use windlass_activities::rbac::{Grantee, bindings, roles_granting};
 use windlass_cluster::lease;
+use windlass_runner::roles::{self, Purpose, SNAPSHOT};
+use windlass_runner::{Failure, IN_CLUSTER};
 use windlass_workflows::EUS_UPDATE;
 
 use crate::app::App;
-use crate::failure::{Exit, Failure, Outcome};
-use crate::mirror::CLUSTER;
+use crate::exit::{Exit, Outcome};
 use crate::render::wrap::wrap;
-use crate::roles::{self, Purpose, SNAPSHOT};
 use crate::ui::Format;
 
 /// Print the minimum RBAC that a workflow needs, ready for `oc apply`.
@@ -24,7 +24,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "OPTION", value_enum, value_delimiter = ',')]
     with: Vec<With>,
     /// Add what `--mirror cluster` and `adopt --from cluster` need; other mirrors need no permissions
-    #[arg(long, value_name = "cluster", value_parser = [CLUSTER], hide_possible_values = true)]
+    #[arg(long, value_name = "cluster", value_parser = [IN_CLUSTER], hide_possible_values = true)]
     mirror: Option<String>,
     /// Where Kube-OVN is installed, for the ovn-central workflows
     #[arg(long, value_name = "NAMESPACE", default_value_t)]

@@ -2,14 +2,14 @@
 
 use windlass_cluster::shell::quote;
 use windlass_engine::control::What;
+use windlass_runner::local_time;
 
 use crate::app::App;
-use crate::books::Books;
 use crate::commands::approve::{confirms, only_gate};
-use crate::failure::{Exit, Outcome};
+use crate::exit::{Exit, Outcome};
 use crate::printable::quoted;
+use crate::steer;
 use crate::target::Target;
-use crate::{tell, words};
 
 /// Reject an open gate. The run reverts its temporary changes and ends.
 #[derive(clap::Args)]
@@ -24,14 +24,14 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let books = Books::open(&app.journal()?)?;
+    let books = app.runner.view()?;
     let Target { run, part } = Target::of(&books, args.run.as_deref(), args.gate.as_deref())?;
     let gate = if let Some(gate) = part {
         gate
     } else {
         let view = books.run(run)?.view;
         let gate = only_gate(run, view.open_gates(), "reject")?;
-        for line in &quoted(&words::local_times(&gate.text)) {
+        for line in &quoted(&local_time::local_times(&gate.text)) {
             app.ui.talk(line);
         }
         let question = format!("Reject gate {}? This ends run {run:#} permanently. [y/N]", gate.name);
@@ -41,5 +41,5 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         gate.name.clone()
     };
     let done = format!("gate {gate} rejected");
-    tell::carry_out(app, run, args.reason, What::Reject { gate }, &done).await
+    steer::send(app, run, args.reason, What::Reject { gate }, &done).await
 }

@@ -2,12 +2,11 @@
 
 use serde_json::json;
 use windlass_engine::journal::{Examined, Loss, Repaired, RunLoss, examine};
+use windlass_runner::{Failure, Kind, current_user};
 
 use crate::app::App;
-use crate::clock;
 use crate::commands::verify;
-use crate::failure::{Exit, Failure, Kind, Outcome};
-use crate::tell;
+use crate::exit::{Exit, Outcome};
 use crate::ui::Format;
 use crate::words::{self, Lines as _};
 
@@ -24,7 +23,7 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let dir = app.journal()?;
-    let clock = clock::settings(app).clock;
+    let clock = app.clock();
     let repair = match examine(&dir, clock.now())? {
         Examined::Damaged(repair) => repair,
         Examined::Sound(report) => {
@@ -53,7 +52,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         app.ui.talk("nothing was changed");
         return Ok(Exit::NeedsPerson);
     }
-    let repaired = repair.carry_out(&tell::who(), clock.now())?;
+    let repaired = repair.carry_out(&current_user(), clock.now())?;
     print_object(app, &loss, Some(&repaired))?;
     app.ui.talk(&format!(
         "repaired: the journal ends after record {}; the files from {} on were moved to {}",

@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 use windlass_engine::archive::Archive;
 use windlass_engine::view::{RunView, StepView};
 use windlass_engine::{Event, Mismatch, Step, replay};
+use windlass_runner::{Failure, Kind, offline_registry};
 
 use crate::app::App;
 use crate::archive_file;
-use crate::failure::{Exit, Failure, Kind, Outcome};
-use crate::procedure;
+use crate::exit::{Exit, Outcome};
 use crate::ui::Format;
 use crate::words::{self, Lines as _};
 
@@ -29,7 +29,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         let message = format!("{}: event 1 does not start a run", args.file.display());
         return Err(Failure::new(Kind::Damaged, message, "export it again from its journal"));
     };
-    let outcome = replay(records, &procedure::catalogue());
+    let outcome = replay(records, &offline_registry());
     let report = Report { archive: &archive, view: &view, outcome: &outcome };
     match app.ui.format {
         Format::Table => app.ui.data(&report.text())?,

@@ -1,13 +1,12 @@
 //! `windlass set-timeout`
 
 use windlass_engine::control::What;
+use windlass_runner::Failure;
 
 use crate::app::App;
-use crate::books::Books;
-use crate::failure::{Failure, Outcome};
+use crate::exit::Outcome;
 use crate::target::Target;
-use crate::tell;
-use crate::words;
+use crate::{steer, words};
 
 /// Set the timeout of a step's attempts. It applies to the running attempt too, counted from its start.
 #[derive(clap::Args)]
@@ -25,8 +24,8 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let (duration, named) = args.words.split_last().map_or(("", &[][..]), |(last, named)| (last.as_str(), named));
     let timeout = words::parse_duration(duration).map_err(|e| Failure::usage(e, "windlass set-timeout --help"))?;
     let (first, second) = (named.first().map_or("", String::as_str), named.get(1).map(String::as_str));
-    let (run, step) = Target::step(&Books::open(&app.journal()?)?, first, second)?;
+    let (run, step) = Target::step(&app.runner.view()?, first, second)?;
     let done = format!("the timeout of step {step} is now {}", words::duration(timeout));
     let what = What::SetTimeout { step, seconds: timeout.as_secs() };
-    tell::carry_out(app, run, Some(args.reason), what, &done).await
+    steer::send(app, run, Some(args.reason), what, &done).await
 }

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
 use windlass_cluster::shell::quote;
+use windlass_runner::{Failure, JournalView, Kind};
 use windlass_sim::{FrozenCluster, Server, SimClock};
 
 use crate::app::App;
-use crate::books::Books;
-use crate::failure::{Exit, Failure, Kind, Outcome};
+use crate::exit::{Exit, Outcome};
 use crate::simulation::{self, ShapeArgs};
 use crate::words;
 
@@ -126,7 +126,7 @@ fn introduce(app: &App, server: &Server, what: &str) -> Result<(), Failure> {
     let quoted = |path: &Path| quote(path.display());
     app.ui.data(&format!("{}\n", kubeconfig.display()))?;
     app.ui.talk(&format!("{what}; Ctrl-C ends it"));
-    if Books::open(&journal).is_ok_and(|books| books.runs().runs.iter().any(|run| run.ended.is_none())) {
+    if JournalView::open(&journal).is_ok_and(|books| books.runs().runs.iter().any(|run| run.ended.is_none())) {
         app.ui.talk(&format!(
             "note: open runs of an earlier simulated cluster can't continue here; to forget them: rm -r {}",
             quoted(&journal)

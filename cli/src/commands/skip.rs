@@ -3,10 +3,9 @@
 use windlass_engine::control::What;
 
 use crate::app::App;
-use crate::books::Books;
-use crate::failure::Outcome;
+use crate::exit::Outcome;
+use crate::steer;
 use crate::target::Target;
-use crate::tell;
 
 /// Mark a step as done without running it; the run continues with the next one.
 ///
@@ -27,7 +26,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let (run, step) = Target::step(&Books::open(&app.journal()?)?, &args.run, args.step.as_deref())?;
+    let (run, step) = Target::step(&app.runner.view()?, &args.run, args.step.as_deref())?;
     let done = format!("step {step} skipped");
-    tell::carry_out(app, run, Some(args.reason), What::Skip { step }, &done).await
+    steer::send(app, run, Some(args.reason), What::Skip { step }, &done).await
 }

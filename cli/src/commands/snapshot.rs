@@ -8,12 +8,11 @@ use windlass_cluster::dynamic::Served;
 use windlass_cluster::{CallError, Cluster};
 use windlass_engine::secrets::scrub_value;
 use windlass_engine::{ActivityError, Clock, FailureKind};
+use windlass_runner::{Failure, Kind};
 use windlass_sim::snapshot::{KINDS, Kept, Reach, Snapshot};
 
 use crate::app::App;
-use crate::clock;
-use crate::failure::{Exit, Failure, Kind, Outcome};
-use crate::procedure::connect;
+use crate::exit::{Exit, Outcome};
 use crate::ui::Format;
 
 /// Export the cluster's layout for rehearsals: windlass snapshot > cluster.yaml, then
@@ -28,9 +27,9 @@ pub(crate) struct Args {}
 const NEEDED: [&str; 4] = ["ClusterVersion", "ClusterOperator", "MachineConfigPool", "Node"];
 
 pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
-    let settings = clock::settings(app);
-    let clock = settings.clock.clone();
-    let cluster = connect(app, settings).await?;
+    let access = app.cluster_access();
+    let cluster = app.runner.connect(&access).await?;
+    let clock = access.settings.clock;
     let mut snapshot = Snapshot::new(env!("CARGO_PKG_VERSION"), cluster.time().to_datetime());
     for kept in &KINDS {
         let before = snapshot.objects.len();

@@ -1,30 +1,21 @@
 //! `windlass start`
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
-use serde::Serialize;
-use windlass_cluster::Cluster;
-use windlass_cluster::lease::Taking;
-use windlass_engine::control::{Request, What, record_offline};
-use windlass_engine::journal::{DiskJournal, JournalError, private, refuse_newer};
-use windlass_engine::{Clock, Json, Registry, RunId};
+use windlass_runner::{Failure, Kind, Planner, PreparedRun, StartOptions, WorkflowInput};
 use windlass_workflows::Plan;
-use windlass_workflows::local::LocalUse;
 
 use crate::app::App;
-use crate::books::worker_of;
-use crate::drive::Drive;
-use crate::failure::{Exit, Failure, Kind, Outcome};
-use crate::local_consent::{LocalConsent, refuse_plain_http};
-use crate::mirror::{self, MirrorArgs};
+use crate::drive::drive;
+use crate::exit::{Exit, Outcome};
+use crate::local_consent::LocalConsent;
 use crate::plan_file::{self, SigningKey};
-use crate::procedure::{self, Begun, Input, PLAN_SIGNAL, Prepared, Procedure, typed};
+use crate::procedure::{Begun, Procedure, typed};
 use crate::progress::Reading;
 use crate::render::essentials;
 use crate::render::plan::{self, Layout};
-use crate::{clock, open_run, ownership, tell, words};
+use crate::replica_args::ReplicaArgs;
+use crate::words;
 
 /// Show the plan, ask, then start the run. Ctrl-C stops it; `windlass resume` continues. To see the plan alone: `windlass plan`
 #[derive(clap::Args)]
@@ -60,7 +51,7 @@ pub(crate) struct Consent {
     #[arg(long, value_name = "TEXT", global = true)]
     reason: Option<String>,
     #[command(flatten)]
-    mirror: MirrorArgs,
+    replica: ReplicaArgs,
 }
 
 impl Args {
@@ -77,21 +68,9 @@ impl Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let dir = app.journal()?;
-    refuse_newer(&dir)?;
-    private::check(&dir)?;
-    let settings = clock::settings(app);
-    let clock = settings.clock.clone();
-    let (cluster, open) = open_run::connect(app, settings).await?;
-    if let Some(open) = open {
-        return Err(open.refusal());
-    }
-    if let Some(owner) = worker_of(&dir).await {
-        return Err(JournalError::Locked { owner }.into());
-    }
-    ownership::refuse_driven(app, &cluster, &dir).await?;
-    let Agreed { prepared, drift } = agree(app, args, &cluster, &clock).await?;
-    refuse_plain_http(&LocalUse::of(&prepared.plan.workflow, &prepared.input), &cluster)?;
+    let starter = app.runner.starter(&app.cluster_access()).await?;
+    let Agreed { prepared, drift } = agree(app, args, starter.planner()).await?;
+    starter.refuse_plain_http(&prepared)?;
     let shown = plan::text(&prepared.plan, &prepared.outline, Layout { width: width_of_stderr(), ..Layout::default() });
     app.ui.page(&shown);
     prepared.refuse_blocked_as_printed()?;
@@ -107,108 +86,40 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         app.ui.talk("nothing was changed");
         return Ok(Exit::NeedsPerson);
     }
-    let run = RunId::generate(clock.now());
-    let told = told_plan(&prepared.plan, &shown, args.consent.reason.clone())?;
-    let requests = requests(run, args, &cluster, &prepared, (approvals, told));
-    let mut journal = tell::open(&dir, &clock)?;
-    // Before there is a run: a refusal leaves nothing behind.
-    let ownership = ownership::hold(app, &cluster, &journal, &Taking::Free, &[]).await?;
-    let held = (&cluster, ownership, &clock);
-    let (ownership, mirror) = mirror::attach_held(app, &dir, &mut journal, &args.consent.mirror, held).await?;
-    let journal = create(journal, requests, &clock)?;
+    let options = StartOptions { shown, approvals, reason: args.consent.reason.clone(), replica: args.consent.replica.options() };
+    let (run, session) = starter.start(&prepared, options).await?;
     app.ui.talk(&format!("run {run:#}"));
-    let registry = windlass_workflows::register(Registry::new(), &cluster);
-    let (only, leave, cluster) = (Some(run), BTreeSet::new(), cluster.id().to_string());
-    let (jumping, stand_in, ownership) = (false, false, Some(ownership));
-    let driven =
-        Drive { app, dir, journal, registry, clock, cluster, only, leave, ownership, jumping, stand_in, mirror }.run().await?;
+    let driven = drive(app, session).await?;
     if app.ui.format != crate::ui::Format::Table {
         crate::commands::status::print(app, &run.to_string()).await?;
     }
     Ok(driven.conclude_one(app, run))
 }
 
-/// Creates a run in a journal that is held: the run, its approvals and its plan.
-pub(crate) fn create(mut journal: DiskJournal, requests: Vec<Request>, clock: &Arc<dyn Clock>) -> Result<DiskJournal, Failure> {
-    for request in requests {
-        record_offline(&mut journal, &request, clock.now())??;
-    }
-    Ok(journal)
-}
-
-/// What creates the run.
-fn requests(
-    run: RunId,
-    args: &Args,
-    cluster: &Cluster,
-    prepared: &Prepared,
-    (approvals, told): (Vec<String>, What),
-) -> Vec<Request> {
-    let start = What::Start {
-        workflow: prepared.plan.workflow.clone(),
-        revision: prepared.revision,
-        build: env!("CARGO_PKG_VERSION").to_owned(),
-        input: prepared.input.clone(),
-        cluster: Some(cluster.id().to_string()),
-        approvals,
-        plan: Some(prepared.plan.digest.clone()),
-    };
-    vec![tell::request(run, args.consent.reason.clone(), start), tell::request(run, None, told)]
-}
-
-/// A plan that a run is told, with the approval of whoever agreed to it.
-#[derive(Serialize)]
-struct ToldPlan<'a> {
-    #[serde(flatten)]
-    plan: &'a Plan,
-    approved: PlanApproval,
-}
-
-/// Who agreed to a plan, why, and what they saw.
-#[derive(Serialize)]
-struct PlanApproval {
-    by: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    reason: Option<String>,
-    /// The plan's digest.
-    digest: String,
-    /// The digest of the text that was shown.
-    seen: String,
-}
-
-/// Tells a run the plan that was agreed to, so that it stands in the history.
-pub(crate) fn told_plan(plan: &Plan, shown: &str, reason: Option<String>) -> Result<What, Failure> {
-    let seen = blake3::hash(shown.as_bytes()).to_hex()[..16].to_owned();
-    let approved = PlanApproval { by: tell::who(), reason, digest: plan.digest.clone(), seen };
-    let payload = Json::of(&ToldPlan { plan, approved })
-        .map_err(|e| Failure::new(Kind::Failed, format!("the plan can't be written as JSON: {e}"), "plan again"))?;
-    Ok(What::Signal { signal: PLAN_SIGNAL.to_owned(), payload })
-}
-
 /// What is to be carried out, and what is otherwise than when its plan was made.
 struct Agreed {
-    prepared: Prepared,
+    prepared: PreparedRun,
     drift: Vec<String>,
 }
 
 /// From a plan file or from a workflow and its arguments; in both cases the cluster is read now.
-async fn agree(app: &App, args: &Args, cluster: &Arc<Cluster>, clock: &Arc<dyn Clock>) -> Result<Agreed, Failure> {
+async fn agree(app: &App, args: &Args, planner: &Planner) -> Result<Agreed, Failure> {
     match (&args.plan, &args.workflow) {
         (None, Some(workflow)) => {
-            let _reading = Reading::of(cluster, &app.ui);
-            Ok(Agreed { prepared: workflow.prepare(cluster, clock).await?, drift: Vec::new() })
+            let _reading = Reading::of(planner.cluster(), &app.ui);
+            Ok(Agreed { prepared: workflow.prepare(planner).await?, drift: Vec::new() })
         }
         (Some(path), None) => {
             let own = SigningKey::of(&app.journal()?)?.public();
-            let file = plan_file::read(path, clock.now(), &[args.signer.as_slice(), std::slice::from_ref(&own)].concat())?;
-            let input = Input::read(&file.plan.workflow, &plan_file::input(&file)?)?;
+            let file = plan_file::read(path, planner.now(), &[args.signer.as_slice(), std::slice::from_ref(&own)].concat())?;
+            let input = WorkflowInput::read(&file.plan.workflow, &plan_file::input(&file)?)?;
             // Planning already contacts what the input names. Plans of earlier versions did not show it to their author.
             let uses = input.local_use()?.lines();
             if file.signer() != Some(&own) || file.plan.local != uses {
                 args.local.require(&app.ui, &format!("The plan in {}", path.display()), &uses).await?;
             }
-            let _reading = Reading::of(cluster, &app.ui);
-            let prepared = procedure::prepare(input, cluster, clock).await?;
+            let _reading = Reading::of(planner.cluster(), &app.ui);
+            let prepared = planner.replan(input).await?;
             let drift = file.plan.drift(&prepared.plan);
             Ok(Agreed { prepared, drift })
         }
@@ -232,7 +143,7 @@ fn refuse_other_digest(args: &Args, plan: &Plan) -> Result<(), Failure> {
 }
 
 /// Whether a person agrees to exactly this plan. Without a terminal to ask on, only `--yes` or `--digest` says so.
-async fn consents(app: &App, args: &Args, prepared: &Prepared, drift: &[String]) -> Result<bool, Failure> {
+async fn consents(app: &App, args: &Args, prepared: &PreparedRun, drift: &[String]) -> Result<bool, Failure> {
     let plan = &prepared.plan;
     let agreed = args.consent.digest.is_some() || (args.consent.yes && drift.is_empty());
     if agreed {

@@ -5,17 +5,13 @@ use std::path::Path;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::remote::Remote;
 use windlass_engine::{Progress, Registry, RunId, Timestamp};
+use windlass_runner::{Failure, LATEST, ReadRun, ReplicaStatus, is_interrupted, offline_registry};
 use windlass_workflows::PlannedStep;
 
 use crate::app::App;
-use crate::books::{Books, LATEST, ReadRun, is_interrupted};
-use crate::clock;
-use crate::commands::resume::plan_of;
 use crate::drive;
-use crate::failure::{Exit, Failure, Outcome};
-use crate::procedure;
+use crate::exit::{Exit, Outcome};
 use crate::render::explain::explain;
-use crate::render::mirror::MirrorStanding;
 use crate::render::status::Standing;
 use crate::ui::Format;
 
@@ -59,21 +55,21 @@ pub(crate) struct Found {
     progress: Vec<Progress>,
     planned: Vec<PlannedStep>,
     registry: Registry,
-    mirror: Option<MirrorStanding>,
+    mirror: Option<ReplicaStatus>,
     now: Timestamp,
 }
 
 impl Found {
     /// Reads the run, and asks its worker if there is one.
     pub(crate) async fn look(app: &App, run: &str) -> Result<Self, Failure> {
-        let books = Books::open(&app.journal()?)?;
+        let books = app.runner.view()?;
         let run = books.resolve(run)?;
         let read = books.run(run)?;
         let worker = books.worker().await.filter(|worker| !is_interrupted(&read.view.state, Some(worker)));
         let progress = if worker.is_some() { progress_of(&books.dir, run).await } else { Vec::new() };
-        let planned = plan_of(&books, run).map(|plan| plan.steps).unwrap_or_default();
-        let (registry, mirror) = (procedure::catalogue(), MirrorStanding::look(&books, read.view.state.cluster.as_deref())?);
-        Ok(Self { read, worker, progress, planned, registry, mirror, now: clock::settings(app).clock.now() })
+        let planned = books.plan_of(run).map(|plan| plan.steps).unwrap_or_default();
+        let (registry, mirror) = (offline_registry(), ReplicaStatus::read(&books, read.view.state.cluster.as_deref())?);
+        Ok(Self { read, worker, progress, planned, registry, mirror, now: app.clock().now() })
     }
 
     /// What is drawn.

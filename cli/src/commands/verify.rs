@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use windlass_engine::archive::Archive;
 use windlass_engine::journal::{Damage, verify};
+use windlass_runner::{Failure, Kind};
 
 use crate::app::App;
 use crate::archive_file::{self, Trust};
-use crate::failure::{Exit, Failure, Kind, Outcome};
+use crate::exit::{Exit, Outcome};
 use crate::ui::Format;
 use crate::words::{self, Lines as _};
 

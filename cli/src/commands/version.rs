@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::app::App;
-use crate::failure::{Exit, Outcome};
+use crate::exit::{Exit, Outcome};
 use crate::ui::Format;
 
 pub(crate) fn run(app: &App) -> Outcome {

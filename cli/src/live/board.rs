@@ -2,6 +2,7 @@
 
 use windlass_engine::view::{RunView, StepState, StepView};
 use windlass_engine::{Progress, Record, Timestamp};
+use windlass_runner::plan_in;
 use windlass_workflows::PlannedStep;
 
 use crate::render::cause::Situation;
@@ -27,7 +28,7 @@ impl Board {
             return false;
         }
         self.view.apply(record);
-        if let Some(plan) = crate::procedure::plan_in(&record.event) {
+        if let Some(plan) = plan_in(&record.event) {
             self.planned = plan.steps;
         }
         let Self { view, progress, .. } = self;

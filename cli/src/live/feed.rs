@@ -7,9 +7,7 @@ use tokio::sync::broadcast::error::RecvError;
 use windlass_engine::control::Request;
 use windlass_engine::remote::{Heard, Watch};
 use windlass_engine::{Clock, Update, WorkerHandle};
-
-use crate::failure::Failure;
-use crate::tell;
+use windlass_runner::{Failure, Runner};
 
 /// Where news comes from.
 pub(crate) enum Feed {
@@ -38,7 +36,7 @@ pub(crate) enum Teller {
     /// The worker of this process.
     Local(WorkerHandle),
     /// Whoever holds the journal.
-    Remote(std::path::PathBuf, Arc<dyn Clock>),
+    Remote(Runner, Arc<dyn Clock>),
 }
 
 /// Stops a worker of this process, which then ends by itself; `true` if there is none to wait for.
@@ -59,6 +57,6 @@ pub(super) async fn deliver(teller: &Teller, request: Request) -> Result<(), Fai
             // Decided by somebody else in this very moment.
             Ok(Ok(()) | Err(_)) | Err(_) => Ok(()),
         },
-        Teller::Remote(dir, clock) => tell::tell(dir, clock, request).await.map(drop),
+        Teller::Remote(runner, clock) => runner.send(request, clock).await.map(drop),
     }
 }

@@ -4,14 +4,12 @@ use std::path::Path;
 
 use windlass_engine::remote::Remote;
 use windlass_engine::{OpenRun, RunId};
+use windlass_runner::Failure;
 
 use crate::app::App;
-use crate::clock;
-use crate::failure::Failure;
 use crate::live::feed::{Feed, Teller};
 use crate::live::stage::{Ending, Stage};
 use crate::notify::Notifier;
-use crate::tell;
 
 /// Shows a run until it needs nothing more from its worker, the worker stops, or the person leaves. Returns how the run then stands; nothing
 /// if the journal has no such run.
@@ -19,15 +17,14 @@ use crate::tell;
 /// # Errors
 /// When no worker holds the journal in `dir`.
 pub(crate) async fn watch_remote(app: &App, dir: &Path, run: RunId) -> Result<(Ending, Option<OpenRun>), Failure> {
-    let clock = clock::settings(app).clock;
-    let connect = async || Remote::connect(dir).await.map_err(|e| tell::remote_failure(&e));
-    let watch = connect().await?.watch().await.map_err(|e| tell::remote_failure(&e))?;
+    let clock = app.clock();
+    let watch = Remote::connect(dir).await?.watch().await?;
     // Asked for once the stream is open: a wait that has nothing new to report would stay blank.
-    let progress = connect().await?.progress().await.map_err(|e| tell::remote_failure(&e))?;
+    let progress = Remote::connect(dir).await?.progress().await?;
     let mut stage =
         Stage::new(&app.ui, dir, clock.clone(), Some(run)).with_progress(progress).notifying(Notifier::following(app));
-    let teller = Teller::Remote(dir.to_owned(), clock);
-    let (ending, _) = stage.watch::<()>(Feed::Remote(watch), &teller, None).await?;
+    let teller = Teller::Remote(app.runner.clone(), clock);
+    let ending = stage.watch(Feed::Remote(watch), &teller, None).await?;
     stage.notified().await;
     Ok((ending, stage.view(run).map(|view| view.state.clone())))
 }

@@ -2,8 +2,7 @@
 
 use rustix::process::Signal as Number;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-
-use crate::failure::{Failure, Kind};
+use windlass_runner::{Failure, Kind};
 
 /// What arrived.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -10,9 +10,8 @@ use tokio::time::MissedTickBehavior;
 use windlass_engine::remote::Heard;
 use windlass_engine::view::RunView;
 use windlass_engine::{Clock, CommandId, Progress, Record, RunId, Timestamp, Update};
+use windlass_runner::{ActiveWorker, Failure, JournalView, local_time};
 
-use crate::books::Books;
-use crate::failure::{Failure, Kind};
 use crate::live::asker::Asker;
 use crate::live::board::Board;
 use crate::live::feed::{Feed, Teller, stop};
@@ -53,7 +52,7 @@ const TICK: Duration = Duration::from_secs(1);
 /// The view of what is going on.
 pub(crate) struct Stage<'a> {
     ui: &'a Ui,
-    books: Option<Books>,
+    books: Option<JournalView>,
     clock: Arc<dyn Clock>,
     /// Only this run is of interest.
     focus: Option<RunId>,
@@ -84,7 +83,7 @@ impl<'a> Stage<'a> {
     pub(crate) fn new(ui: &'a Ui, dir: &std::path::Path, clock: Arc<dyn Clock>, focus: Option<RunId>) -> Self {
         Self {
             ui,
-            books: Books::open(dir).ok(),
+            books: JournalView::open(dir).ok(),
             clock,
             focus,
             boards: BTreeMap::new(),
@@ -164,17 +163,16 @@ impl<'a> Stage<'a> {
     }
 
     /// Shows runs until the worker of this process is done.
-    pub(crate) async fn watch<T>(
+    pub(crate) async fn watch(
         &mut self,
         mut feed: Feed,
         teller: &Teller,
-        worker: Option<&mut tokio::task::JoinHandle<T>>,
-    ) -> Result<(Ending, Option<T>), Failure> {
+        mut worker: Option<&mut ActiveWorker>,
+    ) -> Result<Ending, Failure> {
         let mut signals = Signals::new()?;
         let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut ending = Ending::Settled;
-        let mut worker = worker;
         let remote = worker.is_none();
         self.quiet = true;
         self.catch_up();
@@ -198,10 +196,10 @@ impl<'a> Stage<'a> {
                     };
                     self.hear(heard);
                 }
-                done = ended(&mut worker) => {
+                () = stopped(worker.as_deref_mut()) => {
                     self.drain(&mut feed);
                     self.finish();
-                    return Ok((ending, Some(done?)));
+                    return Ok(ending);
                 }
                 said = self.asker.answer() => {
                     if self.answered(said, teller).await? {
@@ -224,7 +222,7 @@ impl<'a> Stage<'a> {
             }
         }
         self.finish();
-        Ok((ending, None))
+        Ok(ending)
     }
 
     /// A run as the stage saw it last.
@@ -300,7 +298,7 @@ impl<'a> Stage<'a> {
         let new = Printed::new(progress, now);
         if self.printed.get(&key).is_none_or(|known| new.is_news_after(known)) {
             for line in &new.lines {
-                self.ui.talk(&format!("{}              … {line}", words::clock(now)));
+                self.ui.talk(&format!("{}              … {line}", local_time::clock(now)));
             }
             self.printed.insert(key, new);
         }
@@ -321,7 +319,7 @@ impl<'a> Stage<'a> {
             let is_known = self.called.get(run).is_some_and(|(known, at)| *known == why && now.since(*at) < CALLED_AGAIN);
             if !is_known {
                 if self.screen.is_none() {
-                    self.ui.talk(&format!("{}              needs a person: {why}", words::clock(now)));
+                    self.ui.talk(&format!("{}              needs a person: {why}", local_time::clock(now)));
                 }
                 self.called.insert(*run, (why, now));
             }
@@ -400,12 +398,9 @@ impl<'a> Stage<'a> {
     }
 }
 
-async fn ended<T>(worker: &mut Option<&mut tokio::task::JoinHandle<T>>) -> Result<T, Failure> {
+async fn stopped(worker: Option<&mut ActiveWorker>) {
     match worker {
-        Some(worker) => worker.await.map_err(|e| {
-            let next = "`windlass resume`; no progress was lost. This is a bug in windlass, please report it";
-            Failure::new(Kind::Failed, format!("the worker crashed: {e}"), next)
-        }),
+        Some(worker) => worker.stopped().await,
         None => std::future::pending().await,
     }
 }

@@ -2,10 +2,10 @@
 
 use windlass_activities::ovn::directory::HostAccess;
 use windlass_cluster::NodeName;
+use windlass_runner::Failure;
 use windlass_workflows::ovn_central::{CentralTerms, OvnCentralAdd, OvnCentralRemove, OvnCentralReplace};
 
 use crate::calendar_args::CalendarArgs;
-use crate::failure::Failure;
 
 /// What the change of one member is told.
 #[derive(clap::Args, Clone, Debug)]

@@ -1,32 +1,26 @@
 //! The workflows as the command line knows them: their arguments, and the way from arguments to a plan and an input.
 
 mod central;
-mod input;
 mod network;
-mod prepare;
 mod terms;
 
+use central::{CentralArgs, CentralReplaceArgs};
 use clap::{Args, Subcommand};
+use network::{BegunArgs, BegunKuryrArgs, FromKuryrArgs, OrLive, ToOvnArgs, ToSdnArgs};
+use terms::TermsArgs;
 use windlass_activities::parse;
 use windlass_activities::update::target::Wanted;
 use windlass_cluster::Channel;
-use windlass_engine::Event;
+use windlass_runner::{Failure, Planner, PreparedRun, WorkflowInput};
 use windlass_sim::ClusterShape;
 use windlass_sim::shape::{NetworkPlugin, Platform};
 use windlass_workflows::cluster_update::ClusterUpdate;
 use windlass_workflows::eus_update::EusUpdate;
 use windlass_workflows::outline::Outline;
 use windlass_workflows::{
-    CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE, OVN_CENTRAL_REPLACE, OVN_TO_SDN, Plan,
-    SDN_TO_OVN,
+    CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE, OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN,
 };
 
-use crate::failure::Failure;
-use central::{CentralArgs, CentralReplaceArgs};
-pub(crate) use input::Input;
-use network::{BegunArgs, BegunKuryrArgs, FromKuryrArgs, OrLive, ToOvnArgs, ToSdnArgs};
-pub(crate) use prepare::{COPIES, Prepared, catalogue, connect, prepare};
-use terms::TermsArgs;
 pub(crate) use terms::{accepted_in, typed};
 
 /// The workflows.
@@ -107,9 +101,6 @@ pub(crate) struct ClusterUpdateArgs {
     terms: TermsArgs,
 }
 
-/// The signal under which a run is told the plan that a person agreed to.
-pub(crate) const PLAN_SIGNAL: &str = "plan";
-
 impl Procedure {
     /// The registered name.
     pub(crate) fn name(&self) -> &'static str {
@@ -151,16 +142,16 @@ impl Procedure {
     }
 
     /// The run's input as far as the arguments tell it.
-    pub(crate) fn input(&self) -> Result<Input, Failure> {
+    pub(crate) fn input(&self) -> Result<WorkflowInput, Failure> {
         let input = match self {
-            Self::EusUpdate(args) => args.input().map(Input::Eus),
-            Self::ClusterUpdate(args) => args.input().map(Input::Cluster),
-            Self::OvnCentralRemove(args) => args.removal().map(Input::Remove),
-            Self::OvnCentralAdd(args) => args.addition().map(Input::Add),
-            Self::OvnCentralReplace(args) => args.exchange().map(Input::Replace),
-            Self::SdnToOvn(args) => args.migration(ToOvnArgs::migration).map(Input::ToOvn),
-            Self::OvnToSdn(args) => args.migration(ToSdnArgs::migration).map(Input::ToSdn),
-            Self::KuryrToOvn(args) => args.migration().map(Input::FromKuryr),
+            Self::EusUpdate(args) => args.input().map(WorkflowInput::Eus),
+            Self::ClusterUpdate(args) => args.input().map(WorkflowInput::Cluster),
+            Self::OvnCentralRemove(args) => args.removal().map(WorkflowInput::Remove),
+            Self::OvnCentralAdd(args) => args.addition().map(WorkflowInput::Add),
+            Self::OvnCentralReplace(args) => args.exchange().map(WorkflowInput::Replace),
+            Self::SdnToOvn(args) => args.migration(ToOvnArgs::migration).map(WorkflowInput::ToOvn),
+            Self::OvnToSdn(args) => args.migration(ToSdnArgs::migration).map(WorkflowInput::ToSdn),
+            Self::KuryrToOvn(args) => args.migration().map(WorkflowInput::FromKuryr),
         }?;
         input.refuse_secrets()?;
         Ok(input)
@@ -209,6 +200,12 @@ fn suit_network(shape: &mut ClusterShape, needs_openstack: bool) {
 }
 
 impl Procedure {
+    pub(crate) async fn prepare(&self, planner: &Planner) -> Result<PreparedRun, Failure> {
+        let prepared = planner.plan(self.input()?, !self.names_layered()).await?;
+        self.refuse_other_release(&prepared.outline)?;
+        Ok(prepared)
+    }
+
     /// An EUS update goes to the newest release of its channel: another one that was typed in full is not replaced silently.
     fn refuse_other_release(&self, outline: &Outline) -> Result<(), Failure> {
         let Self::EusUpdate(args) = self else { return Ok(()) };
@@ -267,10 +264,4 @@ impl ClusterUpdateArgs {
         let channel = self.channel.clone().map(Channel::new);
         Ok(ClusterUpdate { channel, wanted, pause_days: self.pause_days, planned: None, terms: self.terms.terms()? })
     }
-}
-
-/// The plan that an event tells a run, if it does.
-pub(crate) fn plan_in(event: &Event) -> Option<Plan> {
-    let Event::SignalReceived { signal, payload, .. } = event else { return None };
-    if signal == PLAN_SIGNAL { payload.to().ok() } else { None }
 }

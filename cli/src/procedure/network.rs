@@ -6,12 +6,12 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use windlass_activities::network::reboot::RebootWay;
 use windlass_activities::network::settings::{ClusterRange, Features, OvnSettings};
 use windlass_activities::parse;
+use windlass_runner::Failure;
 use windlass_workflows::kuryr_to_ovn::KuryrMigration;
 use windlass_workflows::network_migration::NetworkMigration;
 
 use super::central::is_login;
 use crate::calendar_args::CalendarArgs;
-use crate::failure::Failure;
 
 /// The vendor's own variable for how long the operators may take to be well.
 const TIMEOUT: &str = "OVN_SDN_MIGRATION_TIMEOUT";

@@ -12,11 +12,11 @@ use windlass_activities::update::health::HealthProbes;
 use windlass_cluster::shell;
 use windlass_engine::Json;
 use windlass_engine::secrets::scrub;
+use windlass_runner::{Failure, Kind, current_user, refuse_missing_programs};
 use windlass_workflows::Terms;
 
 use crate::calendar_args::CalendarArgs;
-use crate::failure::{Failure, Kind};
-use crate::{tell, text_file, words};
+use crate::{text_file, words};
 
 /// The heading of these options.
 const TERMS: &str = "When and how";
@@ -118,7 +118,7 @@ impl TermsArgs {
             accepted.extend(checks.into_iter().map(|check| AcceptedCheck {
                 check,
                 reason: scrub(reason).into_owned(),
-                by: tell::who(),
+                by: current_user(),
             }));
         }
         accepted.dedup();
@@ -178,22 +178,6 @@ fn half_of(most: Duration) -> Spread {
     Spread { p50_seconds: most.as_secs().div_ceil(2), p90_seconds: most.as_secs() }
 }
 
-/// What the cluster tells, with what a person expects in its place.
-pub(super) fn merged(mut found: Estimates, told: Option<Estimates>) -> Estimates {
-    let Some(told) = told else { return found };
-    if told.hop.p90_seconds > 0 {
-        found.hop = told.hop;
-        found.source.retain(|source| !source.starts_with("control plane"));
-        found.source.push("control plane: as given with --expect-hop".to_owned());
-    }
-    if told.node.p90_seconds > 0 {
-        found.node = told.node;
-        found.source.retain(|source| !source.starts_with("node"));
-        found.source.push("node: as given with --expect-node".to_owned());
-    }
-    found
-}
-
 /// An option that may be repeated, or given a list: `a, b`.
 fn listed(texts: &[String]) -> Vec<String> {
     let parts = texts.iter().flat_map(|text| text.split(','));
@@ -232,11 +216,6 @@ fn read_canary(text: &str) -> Result<CanarySpec, Failure> {
 fn read_probes(path: &Path) -> Result<HealthProbes, Failure> {
     let yaml = text_file::read(path, "the probes")?;
     HealthProbes::parse(&yaml).map_err(|error| text_file::wrong(path, &error))
-}
-
-/// The commands run here, and a probe that can't be started would stop the run in the middle of a night.
-pub(super) fn refuse_missing_programs(probes: &HealthProbes) -> Result<(), Failure> {
-    probes.check_programs().map_err(|error| Failure::with_advice(Kind::Usage, &error, "correct the probes, then plan again"))
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use windlass_cluster::shell::quote;
 use windlass_engine::view::{GateView, RunStatus, StepKind, StepState};
 use windlass_engine::{RunEnd, Timestamp};
+use windlass_runner::local_time;
 
 use crate::render::cause::rough;
 use crate::render::logbook::park_reason;
@@ -11,7 +12,7 @@ use crate::render::schedule::Schedule;
 use crate::render::status::{Standing, decided};
 use crate::render::wrap::wrap;
 use crate::render::{change, options, parked};
-use crate::words::{self, Lines as _};
+use crate::words::Lines as _;
 
 /// The answer: what holds the run up, what is known of it, and what can be done.
 pub(crate) struct Answer {
@@ -53,7 +54,7 @@ pub(crate) fn explain(standing: &Standing<'_>, width: Option<usize>) -> Answer {
     }
     let mut evidence = Vec::new();
     if let Some(since) = standing.situation().cause().and_then(|cause| cause.since).filter(|_| standing.worker.is_some()) {
-        evidence.push(format!("since {}", words::moment(since)));
+        evidence.push(format!("since {}", local_time::moment(since)));
     }
     evidence.extend(standing.evidence(width.unwrap_or(usize::MAX)));
     // Earlier approvals would push a cause off the screen.
@@ -64,7 +65,7 @@ pub(crate) fn explain(standing: &Standing<'_>, width: Option<usize>) -> Answer {
 fn headline(standing: &Standing<'_>) -> String {
     let (view, situation) = (standing.view, standing.situation());
     if standing.worker.is_none() {
-        let (run, last) = (view.state.run, words::moment(view.state.last_at));
+        let (run, last) = (view.state.run, local_time::moment(view.state.last_at));
         return format!("Interrupted: no windlass process drives run {run:#}; its last event was at {last}.");
     }
     if let Some(awaited) = Schedule::of(view).awaited() {
@@ -114,7 +115,7 @@ fn at_gates(standing: &Standing<'_>) -> Answer {
     for gate in standing.view.open_gates() {
         names.push(gate.name.clone());
         evidence.push(gate.text.clone());
-        evidence.push(format!("gate {} opened at {}", gate.name, gate.opened_at.map(words::moment).unwrap_or_default()));
+        evidence.push(format!("gate {} opened at {}", gate.name, gate.opened_at.map(local_time::moment).unwrap_or_default()));
         evidence.push(format!("digest of that text: {}", gate.digest()));
         options.push(format!("windlass approve {run:#} {} --digest {} --reason '…'", quote(&gate.name), gate.digest()));
         options.push(format!("windlass reject {run:#} {} --reason '…'    ends the run", quote(&gate.name)));
@@ -136,7 +137,7 @@ fn decisions(standing: &Standing<'_>) -> impl Iterator<Item = String> {
 
 fn ended(standing: &Standing<'_>, end: &RunEnd) -> Answer {
     let run = standing.view.state.run;
-    let at = standing.view.ended_at.map(words::moment).unwrap_or_default();
+    let at = standing.view.ended_at.map(local_time::moment).unwrap_or_default();
     let (error, again) = match end {
         RunEnd::Completed(_) => (String::new(), None),
         RunEnd::Failed(error) | RunEnd::Cancelled(error) => way_on(error),
@@ -154,5 +155,5 @@ fn ended(standing: &Standing<'_>, end: &RunEnd) -> Answer {
 }
 
 fn lasted(standing: &Standing<'_>, since: Option<Timestamp>) -> String {
-    since.map(|since| format!(" since {} ({})", words::moment(since), rough(standing.now.since(since)))).unwrap_or_default()
+    since.map(|since| format!(" since {} ({})", local_time::moment(since), rough(standing.now.since(since)))).unwrap_or_default()
 }

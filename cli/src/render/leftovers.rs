@@ -3,6 +3,7 @@
 use serde::Serialize;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunId};
+use windlass_runner::local_time;
 
 use crate::render::change;
 use crate::words::{self, Lines as _};
@@ -37,7 +38,7 @@ impl Leftover {
             text: held.text.clone(),
             prior: held.prior.to_value(),
             since: words::rfc3339(held.since),
-            since_in_words: words::moment(held.since),
+            since_in_words: local_time::moment(held.since),
             lines: if run.ended.is_some() { change::with_way_back(held) } else { vec![change::what(held)] },
         };
         run.held.iter().map(of).collect()

@@ -4,9 +4,9 @@ use serde::Serialize;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenCommand, OpenRun, ParkReason, RunId, Timestamp};
+use windlass_runner::{is_interrupted, local_time, short_ids};
 use windlass_workflows::WINDOW_SIGNAL;
 
-use crate::books::{is_interrupted, names};
 use crate::render::columns::columns;
 use crate::words;
 
@@ -65,7 +65,7 @@ pub(crate) fn step(run: &OpenRun) -> Option<String> {
     };
     run.open.values().min_by_key(rank).map(|open| match open {
         OpenCommand::Activity(activity) => activity.summary.clone(),
-        OpenCommand::Timer { due_at } => format!("wait until {}", words::moment(*due_at)),
+        OpenCommand::Timer { due_at } => format!("wait until {}", local_time::moment(*due_at)),
         OpenCommand::Signal { signal } if signal == WINDOW_SIGNAL => "wait for the maintenance window".to_owned(),
         OpenCommand::Signal { signal } => format!("wait for signal {signal}"),
         OpenCommand::Gate { gate, .. } => format!("gate {gate}"),
@@ -89,17 +89,17 @@ const STEP_WIDTH: usize = 60;
 /// The runs as a table, the newest last. On a terminal no line is longer than it is wide.
 pub(crate) fn table(runs: &[OpenRun], worker: Option<&LockOwner>, width: Option<usize>) -> String {
     let ids: Vec<RunId> = runs.iter().map(|run| run.run).collect();
-    let zones: Vec<String> = runs.iter().map(|run| words::zone(run.started_at)).collect();
+    let zones: Vec<String> = runs.iter().map(|run| local_time::zone(run.started_at)).collect();
     // Said once, unless the clocks were changed in between.
     let zone = zones.first().filter(|first| zones.iter().all(|zone| zone == *first));
     let started = zone.map_or_else(|| "STARTED".to_owned(), |zone| format!("STARTED ({zone})"));
     let header = ["RUN".to_owned(), "WORKFLOW".to_owned(), "STATE".to_owned(), started, "STEP".to_owned()];
     let row = |(run, name): (&OpenRun, String)| {
-        let started = if zone.is_some() { words::minute(run.started_at) } else { words::moment(run.started_at) };
+        let started = if zone.is_some() { local_time::minute(run.started_at) } else { local_time::moment(run.started_at) };
         let step = step(run).map_or_else(|| "-".to_owned(), |step| words::one_line(&step, STEP_WIDTH));
         [name, run.workflow.clone(), state(run, worker).to_owned(), started, step]
     };
-    let rows: Vec<[String; 5]> = std::iter::once(header).chain(runs.iter().zip(names(&ids)).map(row)).collect();
+    let rows: Vec<[String; 5]> = std::iter::once(header).chain(runs.iter().zip(short_ids(&ids)).map(row)).collect();
     columns(&rows, width)
 }
 

@@ -9,6 +9,7 @@ use windlass_activities::update::deadline::ReadDeadlines;
 use windlass_engine::{
     Activity as _, CommandId, Effect, Event, HeldChange, Json, OpenRun, ParkReason, ProbeVerdict, Record, Timestamp,
 };
+use windlass_runner::{local_time, plan_in};
 use windlass_workflows::{Override, WINDOW_SIGNAL};
 
 use crate::printable::Printable;
@@ -114,7 +115,7 @@ impl Logbook {
     pub(crate) fn entry(&mut self, record: &Record) -> Option<Entry> {
         let began = *self.began.get_or_insert(record.at);
         let (tone, said) = self.say(record)?;
-        let said = wrap(&words::local_times(&said), self.room, 2);
+        let said = wrap(&local_time::local_times(&said), self.room, 2);
         let style = match tone {
             Tone::Plain => &Style::new(),
             Tone::Dim => &self.styles.dim,
@@ -125,12 +126,12 @@ impl Logbook {
         let mut said = said.iter().map(String::as_str);
         let first = said.next().unwrap_or_default();
         let elapsed = words::elapsed(record.at.since(began));
-        let margin = format!("{}  {elapsed:>10}", words::clock(record.at));
+        let margin = format!("{}  {elapsed:>10}", local_time::clock(record.at));
         let mut text = Printable::default().styled(&margin, &self.styles.dim).plain("  ").styled(first, style).plain("\n");
         for more in said {
             text = text.plain(&format!("{:INDENT$}{}\n", "", more.trim_end()));
         }
-        Some(Entry { day: format!("{} {}", words::day(record.at), words::zone(record.at)), text })
+        Some(Entry { day: format!("{} {}", local_time::day(record.at), local_time::zone(record.at)), text })
     }
 
     fn say(&mut self, record: &Record) -> Option<(Tone, String)> {
@@ -231,7 +232,7 @@ impl Logbook {
             }
             Event::ActivityRetryScheduled { command, attempt, error, due_at } => {
                 let wait = words::duration(due_at.since(record.at));
-                let due = words::moment_near(*due_at, record.at);
+                let due = local_time::moment_near(*due_at, record.at);
                 let summary = self.summary(command.0);
                 (Tone::Bad, format!("attempt {attempt} failed: {summary}: {error}\nnext attempt at {due} (in {wait})"))
             }
@@ -282,7 +283,7 @@ impl Logbook {
         Some(match &record.event {
             Event::TimerStarted { command, due_at, why, .. } => {
                 let what = why.as_ref().map(|why| format!(" for {why}")).unwrap_or_default();
-                let until = format!("wait{what} until {}", words::moment_near(*due_at, record.at));
+                let until = format!("wait{what} until {}", local_time::moment_near(*due_at, record.at));
                 let summary = self.opened(*command, &until, record.at);
                 // The watch over the deadlines sleeps beside the work; a gate opens when one comes near.
                 if why.as_ref().is_some_and(|why| why.contains("deadline")) {
@@ -325,7 +326,7 @@ impl Logbook {
                 let reason = payload.to::<Override>().ok().map(|word| word.reason);
                 (Tone::Person, format!("{by} started the step outside its window{}", because(reason.as_ref())))
             }
-            Event::SignalReceived { signal, payload, by } => match procedure::plan_in(&record.event) {
+            Event::SignalReceived { signal, payload, by } => match plan_in(&record.event) {
                 Some(plan) => {
                     (Tone::Person, format!("{by} approved plan {}: {}", plan.digest, words::count(plan.steps.len(), "step")))
                 }

@@ -1,14 +1,13 @@
 //! Why a run stands still, in full. What can be done about it is said in `options`.
 
 use windlass_engine::{OpenRun, ParkReason};
-
-use crate::words;
+use windlass_runner::local_time;
 
 /// What happened, for a run that is paused, parked, or both.
 pub(crate) fn explain(run: &OpenRun) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(pause) = &run.paused {
-        lines.push(format!("paused by {} at {}: {}", pause.by, words::moment(pause.since), pause.reason));
+        lines.push(format!("paused by {} at {}: {}", pause.by, local_time::moment(pause.since), pause.reason));
         lines.push("No new step starts; running ones finish.".to_owned());
     }
     lines.extend(run.parked.iter().flat_map(reason));

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use serde_json::{Value, json};
 use windlass_activities::parse::in_natural_order;
 use windlass_engine::{Effect, RunId, Timestamp};
+use windlass_runner::local_time;
 use windlass_workflows::outline::Outline;
 use windlass_workflows::{PlacedStep, Plan, PlannedStep};
 
@@ -83,7 +84,7 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
     let (locks, others): (Vec<&String>, Vec<&String>) =
         plan.warnings.iter().filter(|warning| !is_of_run(warning)).partition(is_lock);
     for warning in locks.into_iter().chain(others) {
-        add_wrapped(&mut text, "warning: ", &words::local_times(warning), width);
+        add_wrapped(&mut text, "warning: ", &local_time::local_times(warning), width);
     }
     match layout.open_run {
         Some(run) if !plan.blockers.is_empty() => {
@@ -96,7 +97,7 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
             add_wrapped(&mut text, "blocks: ", &note, width);
         }
         Some(_) | None => {
-            plan.blockers.iter().for_each(|blocker| add_wrapped(&mut text, "blocks: ", &words::local_times(blocker), width));
+            plan.blockers.iter().for_each(|blocker| add_wrapped(&mut text, "blocks: ", &local_time::local_times(blocker), width));
         }
     }
     text
@@ -133,7 +134,7 @@ fn draw_facts(text: &mut String, plan: &Plan, outline: &Outline, width: usize) {
     let canaries =
         outline.canaries.iter().map(|canary| ("goes first", format!("{}: {}", canary.wave, sorted(&canary.nodes).join(", "))));
     let calendar = plan.calendar.iter().flat_map(essentials::calendar);
-    let ends = outline.ends.filter(|_| plan.calendar.is_some()).map(|ends| ("ends about", words::moment(ends)));
+    let ends = outline.ends.filter(|_| plan.calendar.is_some()).map(|ends| ("ends about", local_time::moment(ends)));
     let digest = ("plan digest", plan.digest.clone());
     let facts = outline.facts.iter().cloned().chain(canaries).chain(calendar).chain(ends).chain([digest]);
     let facts: Vec<(&str, String)> = facts.collect();

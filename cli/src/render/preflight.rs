@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use windlass_activities::drain::PredictedDrain;
 use windlass_activities::preflight::{Check, CheckVerdict, PreflightReport};
+use windlass_runner::local_time;
 
 use crate::printable::{quoted, visible};
 use crate::words::{self, Lines as _};
@@ -73,7 +74,7 @@ fn add_passed(text: &mut String, check: &Check, width: usize) {
 
 /// A paragraph, and the rows of a table if some follow, which are kept as they are.
 fn add_evidence(text: &mut String, evidence: &str, width: usize) {
-    let evidence = words::local_times(evidence);
+    let evidence = local_time::local_times(evidence);
     let (paragraph, table) = evidence.split_once('\n').unwrap_or((&evidence, ""));
     add_wrapped(text, paragraph, "- ", width);
     for row in quoted(table) {

@@ -5,6 +5,7 @@ use windlass_activities::update::deadline::{Deadline, ReadDeadlines};
 use windlass_activities::windows::{Calendar, FindWindow, Placement};
 use windlass_engine::view::{RunView, StepKind, StepState};
 use windlass_engine::{Activity, OpenCommand, Timestamp};
+use windlass_runner::local_time;
 use windlass_workflows::WINDOW_SIGNAL;
 
 use crate::render::calendar;
@@ -69,7 +70,7 @@ impl Schedule {
     /// The deadlines for people, those that press marked.
     pub(crate) fn deadlines(&self, now: Timestamp, in_full: bool) -> Vec<String> {
         if let Some(first) = self.deadlines.first().filter(|first| now < first.warn_at() && !in_full) {
-            return vec![format!("none before {}; -v lists them", words::moment(first.at))];
+            return vec![format!("none before {}; -v lists them", local_time::moment(first.at))];
         }
         let line = |deadline: &Deadline| {
             let mark = if deadline.escalate_at() <= now {
@@ -83,7 +84,7 @@ impl Schedule {
             let days = if deadline.at <= now { "over".to_owned() } else { format!("in {left}") };
             format!(
                 "{mark}{} ({days}): {} ({}); {}",
-                words::moment(deadline.at),
+                local_time::moment(deadline.at),
                 deadline.what,
                 deadline.source,
                 deadline.consequence
@@ -92,7 +93,7 @@ impl Schedule {
         let mut lines: Vec<String> = self.deadlines.iter().take(DEADLINES_SHOWN).map(line).collect();
         if let Some(last) = self.deadlines.get(DEADLINES_SHOWN..).and_then(<[Deadline]>::last) {
             let more = self.deadlines.len() - DEADLINES_SHOWN;
-            lines.push(format!("{more} more until {}", words::moment(last.at)));
+            lines.push(format!("{more} more until {}", local_time::moment(last.at)));
         }
         lines
     }

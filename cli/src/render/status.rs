@@ -7,16 +7,16 @@ use windlass_cluster::shell::quote;
 use windlass_engine::journal::LockOwner;
 use windlass_engine::view::{Decision, GateView, RunStatus, RunView, StepKind, StepState, StepView};
 use windlass_engine::{Progress, Registry, RunEnd, Timestamp};
+use windlass_runner::{ReplicaStatus, local_time};
 use windlass_workflows::PlannedStep;
 
 use crate::printable::{Printable, quoted};
 use crate::render::cause::{Outlook, Situation, rough};
 use crate::render::list::{Row, ago};
-use crate::render::mirror::MirrorStanding;
 use crate::render::result::{follow_up, result};
 use crate::render::schedule::Schedule;
 use crate::render::wrap::wrap;
-use crate::render::{change, logbook, options, parked, rollout};
+use crate::render::{change, logbook, options, parked, replica, rollout};
 use crate::ui::Ui;
 use crate::words::{self, Lines as _};
 
@@ -31,7 +31,7 @@ pub(crate) struct Standing<'a> {
     /// What this binary knows of activities.
     pub(crate) registry: &'a Registry,
     /// The second place for the records, if there is one.
-    pub(crate) mirror: Option<&'a MirrorStanding>,
+    pub(crate) mirror: Option<&'a ReplicaStatus>,
     pub(crate) now: Timestamp,
 }
 
@@ -90,7 +90,7 @@ impl Standing<'_> {
             windows: schedule.window_objects(self.now),
             deadlines: schedule.deadline_objects(self.now),
             held: view.state.held.iter().map(held).collect(),
-            mirror: self.mirror.map(MirrorStanding::object),
+            mirror: self.mirror.map(replica::object),
             parked: logbook::standstill(&view.state),
             error,
             output,
@@ -169,16 +169,19 @@ impl Standing<'_> {
             ("workflow", format!("{} (revision {}, windlass {})", state.workflow, state.revision, self.view.build)),
             ("cluster", state.cluster.clone().unwrap_or_else(|| "none".to_owned())),
             ("state", self.state_in_words(status)),
-            ("started", format!("{} by {}", words::moment(state.started_at), self.view.by)),
+            ("started", format!("{} by {}", local_time::moment(state.started_at), self.view.by)),
         ];
         if let Some(ended) = self.view.ended_at {
-            rows.push(("ended", format!("{}, after {}", words::moment(ended), words::duration(ended.since(state.started_at)))));
+            rows.push((
+                "ended",
+                format!("{}, after {}", local_time::moment(ended), words::duration(ended.since(state.started_at))),
+            ));
         } else {
             rows.push(("running for", words::duration(self.now.since(state.started_at))));
             rows.push(("driven by", self.driver()));
         }
         if let Some(mirror) = self.mirror {
-            rows.push(("mirror", mirror.text(self.now)));
+            rows.push(("mirror", replica::text(mirror, self.now)));
         }
         let done = self.view.steps_done();
         let open = self.situation().steps().len();
@@ -260,21 +263,27 @@ impl Standing<'_> {
         let attempt = if step.attempts > 1 { format!(", attempt {}", step.attempts) } else { String::new() };
         let mut lines = vec![match &step.kind {
             StepKind::Timer { due_at } => {
-                format!("{} {}, until {}, {}", step.command, step.summary, words::moment(*due_at), self.situation().pace(step))
+                format!(
+                    "{} {}, until {}, {}",
+                    step.command,
+                    step.summary,
+                    local_time::moment(*due_at),
+                    self.situation().pace(step)
+                )
             }
             StepKind::Activity { .. } | StepKind::Signal { .. } | StepKind::Gate { .. } => {
                 format!(
                     "{} {}, since {} ({}{attempt})",
                     step.command,
                     step.summary,
-                    words::moment(step.started_at),
+                    local_time::moment(step.started_at),
                     self.situation().pace(step)
                 )
             }
         }];
         match step.state {
             StepState::RetryDue { due_at } if !self.view.state.stands_still() => {
-                lines.push(format!("  next attempt at {}", words::moment(due_at)));
+                lines.push(format!("  next attempt at {}", local_time::moment(due_at)));
             }
             StepState::InDoubt => lines.push("  interrupted: it may or may not have taken effect".to_owned()),
             StepState::RetryDue { .. }
@@ -300,7 +309,7 @@ impl Standing<'_> {
         for gate in &self.view.gates {
             match (&gate.decision, gate.opened_at) {
                 (None, Some(opened)) => {
-                    lines.push(format!("{}: open since {} ({})", gate.name, words::moment(opened), ago(opened, self.now)));
+                    lines.push(format!("{}: open since {} ({})", gate.name, local_time::moment(opened), ago(opened, self.now)));
                     lines.extend(quoted(&gate.text).iter().map(|line| format!("  {line}")));
                     lines.push(format!(
                         "  windlass approve {run:#} {} --digest {} --reason '…'",
@@ -318,7 +327,7 @@ impl Standing<'_> {
     fn held(&self) -> Vec<String> {
         let is_over = self.view.state.ended.is_some();
         let lines = |held: &windlass_engine::HeldChange| {
-            let since = format!("{}, since {}", change::what(held), words::moment(held.since));
+            let since = format!("{}, since {}", change::what(held), local_time::moment(held.since));
             // An open run reverts it; by hand that would only be in its way.
             let way_back = change::with_way_back(held).into_iter().skip(1).filter(move |_| is_over);
             std::iter::once(since).chain(way_back).collect::<Vec<_>>()
@@ -332,7 +341,7 @@ pub(crate) fn decided(gate: &GateView, decision: &Decision) -> String {
     let verb = if decision.approved { "approved" } else { "rejected" };
     let why = decision.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
     let bound = logbook::bound_to(decision.seen.as_deref(), decision.plan.as_deref());
-    format!("{}: {verb} by {} at {}{bound}{why}", gate.name, decision.by, words::moment(decision.at))
+    format!("{}: {verb} by {} at {}{bound}{why}", gate.name, decision.by, local_time::moment(decision.at))
 }
 
 fn gate_object(gate: &GateView) -> Value {

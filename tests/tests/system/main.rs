@@ -47,6 +47,7 @@ mod raft_model;
 mod rbac;
 mod reboot_openstack;
 mod reboot_ssh;
+mod runner;
 mod shim;
 mod single_node;
 mod snapshot;

@@ -29,7 +29,7 @@ const PHRASES: &[(&str, &str)] = &[
 ];
 
 /// Texts of these crates reach users.
-const SOURCES: [&str; 6] = ["activities/src", "cli/src", "cluster/src", "engine/src", "sim/src", "workflows/src"];
+const SOURCES: [&str; 7] = ["activities/src", "cli/src", "cluster/src", "engine/src", "runner/src", "sim/src", "workflows/src"];
 
 /// A text that users read, and its line.
 #[derive(PartialEq, Eq, Debug)]

@@ -2,10 +2,10 @@ use console::Style;
 use windlass_activities::condition::{Finding, NodeRollout, Phase, PoolRollout, Severity, WaitReport};
 use windlass_engine::view::RunView;
 use windlass_engine::{ActivityError, CommandId, Effect, Event, Json, ParkReason, Progress, Record, RunId};
+use windlass_runner::PLAN_SIGNAL;
 use windlass_workflows::{Plan, PlannedStep};
 
 use super::*;
-use crate::procedure::PLAN_SIGNAL;
 
 fn plain(width: usize, height: usize) -> Canvas {
     let none = || Style::new().force_styling(false);

@@ -2,15 +2,14 @@
 
 use windlass_engine::control::What;
 use windlass_engine::view::GateView;
+use windlass_runner::{Failure, user_request};
 
 use super::{Rejection, Stage};
-use crate::failure::Failure;
 use crate::live::asker::Said;
 use crate::live::board::Board;
 use crate::live::feed::{Teller, deliver};
 use crate::printable::quoted;
 use crate::render::wrap::wrap;
-use crate::tell;
 
 /// Text that stays is no wider, however wide the window is.
 const WIDEST: usize = 100;
@@ -122,7 +121,7 @@ impl Stage<'_> {
             }
         };
         self.withdraw();
-        deliver(teller, tell::request(run, reason, what)).await?;
+        deliver(teller, user_request(run, reason, what)).await?;
         // The event is on its way; without this the question would be put again.
         self.catch_up();
         Ok(false)

@@ -3,18 +3,19 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use windlass_cluster::Cluster;
 use windlass_cluster::replica::ClusterMirror;
 use windlass_engine::Clock;
 use windlass_engine::mirror::{Directory, MirrorTarget};
 
-use super::remembered::{Remembered, Seen};
-use super::{CLUSTER, MirrorArgs, NONE, PATIENCE, after};
+use super::options::{IN_CLUSTER, NONE, ReplicaOptions};
+use super::saved::{LastKnownReplica, SavedReplica};
 use crate::failure::{Failure, Kind};
 
 /// What a mirror is told of.
-pub(super) struct Place<'a> {
+pub(super) struct ReplicaSetup<'a> {
     /// The journal's directory.
     pub(super) dir: &'a Path,
     /// The journal's id.
@@ -24,61 +25,65 @@ pub(super) struct Place<'a> {
     pub(super) clock: &'a Arc<dyn Clock>,
 }
 
-impl Place<'_> {
+impl ReplicaSetup<'_> {
     /// The mirror of that name.
     pub(super) fn open(&self, target: &str) -> Box<dyn MirrorTarget> {
-        if target == CLUSTER {
+        if target == IN_CLUSTER {
             return Box::new(ClusterMirror::new(self.cluster, self.id));
         }
         Box::new(Directory::new(Path::new(target), self.id, self.clock.clone()))
     }
 
     /// What holds now is remembered before anything is done with it.
-    pub(super) async fn settle(&self, args: &MirrorArgs) -> Result<Option<Remembered>, Failure> {
-        let known = Remembered::read(self.dir)?;
-        let named = args.mirror.as_deref().map(absolute).transpose()?;
+    pub(super) async fn configure(&self, options: &ReplicaOptions) -> Result<Option<SavedReplica>, Failure> {
+        let known = SavedReplica::read(self.dir)?;
+        let named = options.target.as_deref().map(absolute).transpose()?;
         let Some(target) = named.clone().or_else(|| known.as_ref().map(|known| known.target.clone())) else {
-            return if args.mirror_required { Err(nothing_to_require()) } else { Ok(None) };
+            return if options.required { Err(nothing_to_require()) } else { Ok(None) };
         };
-        if target == NONE && args.mirror_required {
+        if target == NONE && options.required {
             return Err(nothing_to_require());
         }
         let (was_required, same, elsewhere) = match known {
             Some(known) => {
                 let was_required = known.target == target && known.required;
-                let (same, elsewhere) = self.move_on(known, &target).await?;
+                let (same, elsewhere) = self.switch_to(known, &target).await?;
                 (was_required, same, elsewhere)
             }
             None => Default::default(),
         };
-        let required = args.mirror_required || (named.is_none() && was_required);
-        let vouches = required || same.as_ref().is_some_and(|seen| seen.vouches);
+        let required = options.required || (named.is_none() && was_required);
+        let vouches = required || same.as_ref().is_some_and(|last_known| last_known.vouches);
         // Named anew, it may begin anew; remembered, it must have what it had.
-        let state = same.filter(|_| named.is_none()).map(|seen| seen.state).unwrap_or_default();
-        let cluster = (target == CLUSTER).then(|| self.cluster.id().to_string());
-        let now = Remembered { target, required, vouches, state, cluster, elsewhere };
-        now.keep(self.dir)?;
+        let state = same.filter(|_| named.is_none()).map(|last_known| last_known.state).unwrap_or_default();
+        let cluster = (target == IN_CLUSTER).then(|| self.cluster.id().to_string());
+        let now = SavedReplica { target, required, vouches, state, cluster, elsewhere };
+        now.persist(self.dir)?;
         Ok(Some(now).filter(|now| now.target != NONE))
     }
 
     /// Leaves the mirror that there was for the one that there is to be: how that one was seen last, and the mirrors in other
     /// clusters. One that still vouches for what happens here has to be told first.
-    async fn move_on(&self, known: Remembered, target: &str) -> Result<(Option<Seen>, BTreeMap<String, Seen>), Failure> {
-        let Remembered { target: was, vouches, state, cluster, mut elsewhere, .. } = known;
-        let seen = Seen { vouches, state };
+    async fn switch_to(
+        &self,
+        known: SavedReplica,
+        target: &str,
+    ) -> Result<(Option<LastKnownReplica>, BTreeMap<String, LastKnownReplica>), Failure> {
+        let SavedReplica { target: was, vouches, state, cluster, mut elsewhere, .. } = known;
+        let last_known = LastKnownReplica { vouches, state };
         let here = self.cluster.id().as_str();
         let mut same = None;
         match cluster {
             // Of no concern to the runs of this cluster, and not to be reached from here.
-            Some(other) if other != here => drop(elsewhere.insert(other, seen)),
-            Some(_) => drop(elsewhere.insert(here.to_owned(), seen)),
-            None if was == target => same = Some(seen),
-            None if seen.vouches => self.withdraw(&was).await?,
+            Some(other) if other != here => drop(elsewhere.insert(other, last_known)),
+            Some(_) => drop(elsewhere.insert(here.to_owned(), last_known)),
+            None if was == target => same = Some(last_known),
+            None if last_known.vouches => self.withdraw(&was).await?,
             None => {}
         }
         match elsewhere.remove(here) {
-            Some(seen) if target == CLUSTER => same = Some(seen),
-            Some(seen) if seen.vouches => self.withdraw(CLUSTER).await?,
+            Some(last_known) if target == IN_CLUSTER => same = Some(last_known),
+            Some(last_known) if last_known.vouches => self.withdraw(IN_CLUSTER).await?,
             Some(_) | None => {}
         }
         Ok((same, elsewhere))
@@ -92,7 +97,7 @@ impl Place<'_> {
                 Ok(_) => return Ok(()),
                 Err(error) => error.to_string(),
             },
-            () = after(self.clock, PATIENCE) => "it does not answer".to_owned(),
+            () = sleep_real_time(self.clock, RESPONSE_TIMEOUT) => "it does not answer".to_owned(),
         };
         let message = format!("the mirror {from} is still marked as required, and that can't be changed: {why}");
         Err(Failure::new(Kind::Failed, message, format!("make {from} reachable, then retry")))
@@ -104,9 +109,16 @@ fn nothing_to_require() -> Failure {
 }
 
 fn absolute(named: &str) -> Result<String, Failure> {
-    if named == NONE || named == CLUSTER {
+    if named == NONE || named == IN_CLUSTER {
         return Ok(named.to_owned());
     }
     let path = std::path::absolute(named).map_err(|error| Failure::io("finding", Path::new(named), &error))?;
     Ok(path.display().to_string())
+}
+
+/// So long a command waits for the first answer of a mirror, and for its last.
+pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(super) async fn sleep_real_time(clock: &Arc<dyn Clock>, pause: Duration) {
+    clock.sleep_until(clock.now().plus(pause.mul_f64(clock.speed()))).await;
 }

@@ -2,15 +2,17 @@
 
 use std::path::Path;
 
+use windlass_cluster::ConnectError;
 use windlass_cluster::shell::quote;
 use windlass_engine::control::Refusal;
 use windlass_engine::journal::{JournalError, private};
+use windlass_engine::remote::RemoteError;
 
-use crate::words;
+use crate::local_time;
 
 /// Why a command did not do what it was asked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Kind {
+pub enum Kind {
     /// The run failed, or something else did.
     Failed,
     /// The cluster did not answer, or not as it should; it may later.
@@ -27,88 +29,57 @@ pub(crate) enum Kind {
     Damaged,
 }
 
-impl Kind {
-    /// The exit code, a public contract.
-    pub(crate) const fn code(self) -> u8 {
-        match self {
-            Self::Failed | Self::Away => 1,
-            Self::Usage => 2,
-            Self::NeedsPerson => 3,
-            Self::NotFound => 4,
-            Self::Busy => 5,
-            Self::Damaged => 6,
-        }
-    }
-}
-
-/// How a command that was carried out ended.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Exit {
-    /// All is done.
-    Done,
-    /// The run failed or was cancelled; what it said has been printed.
-    RunFailed,
-    /// The run is parked, waits at a gate, or was left resumable; the next command has been printed.
-    NeedsPerson,
-}
-
-impl Exit {
-    /// The exit code.
-    pub(crate) const fn code(self) -> u8 {
-        match self {
-            Self::Done => 0,
-            Self::RunFailed => Kind::Failed.code(),
-            Self::NeedsPerson => Kind::NeedsPerson.code(),
-        }
-    }
-}
-
 /// An error with the way out of it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Failure {
-    pub(crate) kind: Kind,
+pub struct Failure {
+    pub kind: Kind,
     /// One line that names the thing and the cause.
-    pub(crate) message: String,
+    pub message: String,
     /// What to type or to do.
-    pub(crate) next: String,
+    pub next: String,
 }
-
-/// What every command returns.
-pub(crate) type Outcome = Result<Exit, Failure>;
 
 impl Failure {
     /// An error of a kind, with what to do.
-    pub(crate) fn new(kind: Kind, message: impl Into<String>, next: impl Into<String>) -> Self {
+    pub fn new(kind: Kind, message: impl Into<String>, next: impl Into<String>) -> Self {
         let message = message.into();
         // What was typed is quoted as it was typed.
-        let message = if kind == Kind::Usage { message } else { words::local_times(&message).into_owned() };
+        let message = if kind == Kind::Usage { message } else { local_time::local_times(&message).into_owned() };
         Self { kind, message, next: next.into() }
     }
 
     /// The command line asks for something that cannot be.
-    pub(crate) fn usage(message: impl Into<String>, next: impl Into<String>) -> Self {
+    pub fn usage(message: impl Into<String>, next: impl Into<String>) -> Self {
         Self::new(Kind::Usage, message, next)
     }
 
     /// There is no such thing.
-    pub(crate) fn not_found(message: impl Into<String>, next: impl Into<String>) -> Self {
+    pub fn not_found(message: impl Into<String>, next: impl Into<String>) -> Self {
         Self::new(Kind::NotFound, message, next)
     }
 
     /// A file or a stream did not do what was asked.
-    pub(crate) fn io(action: &str, path: &Path, error: &std::io::Error) -> Self {
+    pub fn io(action: &str, path: &Path, error: &std::io::Error) -> Self {
         let next = format!("check that {} exists and that you have access to it, then retry", path.display());
         Self::new(Kind::Failed, format!("{action} {}: {error}", path.display()), next)
     }
 
     /// A message that ends in its own advice, after the last semicolon.
-    pub(crate) fn with_advice(kind: Kind, message: &str, otherwise: &str) -> Self {
+    pub fn with_advice(kind: Kind, message: &str, otherwise: &str) -> Self {
         match message.rsplit_once("; ") {
             Some((fault, advice)) => Self::new(kind, fault, advice),
             None => Self::new(kind, message, otherwise),
         }
     }
 }
+
+impl std::fmt::Display for Failure {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for Failure {}
 
 impl From<JournalError> for Failure {
     fn from(error: JournalError) -> Self {
@@ -200,5 +171,41 @@ impl From<Refusal> for Failure {
             }
         };
         Self::new(kind, refusal.to_string(), next)
+    }
+}
+
+impl From<ConnectError> for Failure {
+    fn from(error: ConnectError) -> Self {
+        let kind = match &error {
+            ConnectError::NoKubeconfig { .. }
+            | ConnectError::BadKubeconfig { .. }
+            | ConnectError::NoContext { .. }
+            | ConnectError::UnknownContext { .. }
+            | ConnectError::Nameless { .. }
+            | ConnectError::NotOpenShift { .. }
+            | ConnectError::OtherCluster { .. } => Kind::Usage,
+            ConnectError::Unreachable { .. } | ConnectError::NotReady { .. } => Kind::Away,
+            ConnectError::Tls { .. }
+            | ConnectError::NoCredentials(_)
+            | ConnectError::LoginEnded { .. }
+            | ConnectError::Forbidden { .. }
+            | ConnectError::Server { .. } => Kind::Failed,
+        };
+        Self::with_advice(kind, &error.to_string(), "fix this, then retry")
+    }
+}
+
+impl From<RemoteError> for Failure {
+    fn from(error: RemoteError) -> Self {
+        let next = match &error {
+            RemoteError::OtherCluster { .. } => "wait until that worker is done, or use another journal with --journal DIR",
+            RemoteError::Protocol(_) => {
+                "use the worker's version of windlass, or stop the worker and `windlass resume` with this one"
+            }
+            RemoteError::NoWorker | RemoteError::Io(_) => {
+                "check with `windlass list` that the worker is still running, then retry"
+            }
+        };
+        Self::new(Kind::Busy, error.to_string(), next)
     }
 }

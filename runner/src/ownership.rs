@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use windlass_cluster::Cluster;
 use windlass_cluster::lease::{self, Claim, Held, Holder, LeaseError, Lost, Release, Taking};
-use windlass_engine::journal::{DiskJournal, JournalId};
+use windlass_engine::journal::JournalId;
 use windlass_engine::{Clock as _, RunId, SystemClock, WorkerHandle};
 
-use crate::app::App;
+use crate::event::RunnerEvent;
 use crate::failure::{Failure, Kind};
-use crate::tell;
-use crate::ui::Ui;
+use crate::identity::{current_user, hostname};
+use crate::runner::Runner;
 
 /// A cluster that this process drives.
 pub(crate) struct Ownership {
@@ -26,27 +26,27 @@ const RELEASE_LIMIT: Duration = Duration::from_secs(5);
 
 /// Takes a cluster for the journal in hand, and in the same write the runs that are adopted; waits as long as it takes to
 /// be sure that nobody else acts on it.
-pub(crate) async fn hold(
-    app: &App,
+pub(crate) async fn acquire(
+    runner: &Runner,
     cluster: &Arc<Cluster>,
-    journal: &DiskJournal,
+    journal: JournalId,
     taking: &Taking,
     adopting: &[RunId],
 ) -> Result<Ownership, Failure> {
-    let holder = holder(&app.journal()?, journal.id())?;
-    let claim = Claim { holder, who: tell::who(), pid: std::process::id() };
-    let held = lease::take(cluster, &claim, taking, adopting, &|text| app.ui.talk(text)).await?;
+    let holder = holder(runner.journal_dir()?, journal)?;
+    let claim = Claim { holder, who: current_user(), pid: std::process::id() };
+    let held = lease::take(cluster, &claim, taking, adopting, &|text| runner.report(RunnerEvent::LeaseProgress(text))).await?;
     Ok(Ownership { held })
 }
 
 /// Refuses early, before anything is asked of a person, if somebody else drives the cluster.
-pub(crate) async fn refuse_driven(app: &App, cluster: &Cluster, dir: &Path) -> Result<(), Failure> {
-    let us = known(dir)?;
-    Ok(lease::look(cluster, us.as_ref(), &|text| app.ui.talk(text)).await?)
+pub(crate) async fn refuse_if_held(runner: &Runner, cluster: &Cluster, dir: &Path) -> Result<(), Failure> {
+    let us = existing_holder(dir)?;
+    Ok(lease::look(cluster, us.as_ref(), &|text| runner.report(RunnerEvent::LeaseProgress(text))).await?)
 }
 
 /// Who we are to a cluster, if the journal was ever written.
-pub(crate) fn known(dir: &Path) -> Result<Option<Holder>, Failure> {
+pub(crate) fn existing_holder(dir: &Path) -> Result<Option<Holder>, Failure> {
     let id = JournalId::read(dir)?;
     id.map(|id| holder(dir, id)).transpose()
 }
@@ -60,7 +60,7 @@ fn holder(dir: &Path, id: JournalId) -> Result<Holder, Failure> {
     let machine = ["/etc/machine-id", "/var/lib/dbus/machine-id"].iter().find_map(|path| std::fs::read_to_string(path).ok());
     // The machine's own id is not for everybody's eyes.
     let place = blake3::hash(format!("{}/{place}", machine.unwrap_or_default().trim()).as_bytes());
-    let home = format!("{}.{}", tell::host(), &place.to_hex()[..10]);
+    let home = format!("{}.{}", hostname(), &place.to_hex()[..10]);
     Ok(Holder { home, journal: id.to_string(), start })
 }
 
@@ -81,7 +81,7 @@ impl Ownership {
     }
 
     /// What to say of a run that another journal goes on with; `None` if it is ours to drive.
-    pub(crate) fn left_alone(&self, run: RunId) -> Option<Failure> {
+    pub(crate) fn refusal_to_drive(&self, run: RunId) -> Option<Failure> {
         let adopter = self.held.adopted_elsewhere(run)?;
         let message = format!("run {run:#} was adopted by {} into journal {} and continues there", adopter.who, adopter.journal);
         let next = "if that machine is lost, take the run back with `windlass adopt --from MIRROR`";
@@ -99,22 +99,20 @@ impl Ownership {
     }
 
     /// Gives the cluster back; who lost it learns to whom.
-    pub(crate) async fn release(self, ui: &Ui) -> Option<Lost> {
+    pub(crate) async fn release(self, runner: &Runner) -> Option<Lost> {
         match tokio::time::timeout(RELEASE_LIMIT, self.held.release()).await {
             Ok(Ok(Release::GivenBack)) => {}
             Ok(Ok(Release::Lost(lost))) => return Some(lost),
-            Ok(Ok(Release::RunsOut)) => {
-                ui.talk("the cluster lease is kept until it expires, because the result of the last write is unknown");
-            }
-            Ok(Err(error)) => ui.talk(&format!("could not release the cluster lease, it will expire on its own: {error}")),
-            Err(_) => ui.talk("could not release the cluster lease, it will expire on its own: no answer"),
+            Ok(Ok(Release::RunsOut)) => runner.report(RunnerEvent::LeaseKept),
+            Ok(Err(error)) => runner.report(RunnerEvent::LeaseNotReleased { cause: &error.to_string() }),
+            Err(_) => runner.report(RunnerEvent::LeaseNotReleased { cause: "no answer" }),
         }
         None
     }
 }
 
 /// What to say when another worker has taken the cluster.
-pub(crate) fn ousted(lost: &Lost) -> Failure {
+pub(crate) fn lease_lost(lost: &Lost) -> Failure {
     let message = format!("{lost}; this worker has stopped and changed nothing since");
     Failure::new(
         Kind::Busy,
@@ -130,7 +128,7 @@ impl From<LeaseError> for Failure {
                 Kind::Busy,
                 "wait until that worker is done; if its machine is lost, take over its runs with `windlass adopt --from MIRROR`",
             ),
-            LeaseError::Lost(lost) => return ousted(lost),
+            LeaseError::Lost(lost) => return lease_lost(lost),
             LeaseError::Forbidden { .. } => (Kind::Failed, "`windlass rbac` prints the permissions that this login needs"),
             LeaseError::Call { .. } => (Kind::Away, "fix this and retry; nothing was changed"),
         };

@@ -9,37 +9,38 @@ use windlass_cluster::Settings;
 use windlass_engine::view::{RunView, StepKind, StepView};
 use windlass_engine::{Activity as _, OpenRun, Timestamp};
 
-use crate::app::App;
-use crate::books::Books;
+use crate::event::RunnerEvent;
 use crate::failure::{Failure, Kind};
-use crate::words;
+use crate::journal::JournalView;
+use crate::runner::{Runner, RunnerFuture};
 
 /// How soon it is tried again, and the hosts are looked at.
-const PAUSE: Duration = Duration::from_secs(10);
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// As long as a worker waits for hosts that it told to reboot.
 const REBOOTS_BUDGET: Duration = Duration::from_secs(3 * 3600);
 
 /// Runs that are taken up.
-pub(crate) struct TakeUp<'a> {
-    pub(crate) app: &'a App,
-    pub(crate) books: &'a Books,
+pub(crate) struct Reconnect<'a> {
+    pub(crate) runner: &'a Runner,
+    pub(crate) journal: &'a JournalView,
     pub(crate) open: &'a [OpenRun],
     pub(crate) settings: &'a Settings,
 }
 
 /// A time without an API server.
-struct Outage {
+struct ApiDowntime {
     /// The hosts that the runs told to reboot.
     boots: Vec<Boot>,
     until: Timestamp,
-    said: String,
+    /// The cause and the state of the hosts, as last reported.
+    reported: Option<(String, Option<String>)>,
 }
 
-impl TakeUp<'_> {
+impl Reconnect<'_> {
     /// Does something that needs the API server, and waits for it while it is away.
-    pub(crate) async fn patiently<T>(&self, mut attempt: impl AsyncFnMut() -> Result<T, Failure>) -> Result<T, Failure> {
-        let mut outage: Option<Outage> = None;
+    pub(crate) async fn retry<'a, T>(&self, attempt: impl Fn() -> RunnerFuture<'a, T>) -> Result<T, Failure> {
+        let mut outage: Option<ApiDowntime> = None;
         loop {
             let failure = match attempt().await {
                 Err(failure) if failure.kind == Kind::Away => failure,
@@ -52,38 +53,38 @@ impl TakeUp<'_> {
             if self.settings.clock.now() >= current.until {
                 return Err(failure);
             }
-            self.say(&mut current, &failure).await;
-            self.settings.clock.sleep_until(self.settings.clock.now().plus(PAUSE)).await;
+            self.report(&mut current, &failure).await;
+            self.settings.clock.sleep_until(self.settings.clock.now().plus(RETRY_INTERVAL)).await;
             outage = Some(current);
         }
     }
 
-    fn begin(&self) -> Result<Outage, Failure> {
+    fn begin(&self) -> Result<ApiDowntime, Failure> {
         let mut boots = Vec::new();
         for run in self.open {
-            boots.extend(told(&self.books.run(run.run)?.view));
+            boots.extend(requested_reboots(&self.journal.run(run.run)?.view));
         }
         let budget = if boots.is_empty() { OUTAGE_BUDGET } else { REBOOTS_BUDGET };
-        Ok(Outage { boots, until: self.settings.clock.now().plus(budget), said: String::new() })
+        Ok(ApiDowntime { boots, until: self.settings.clock.now().plus(budget), reported: None })
     }
 
-    async fn say(&self, outage: &mut Outage, failure: &Failure) {
-        let hosts = match (outage.boots.len(), look_at_hosts(&self.settings.hosts, &outage.boots).await) {
-            (0, _) => String::new(),
-            (_, Some(seen)) => format!(" The hosts are rebooting: {seen}."),
-            (told, None) => format!(" {told} hosts are rebooting."),
-        };
-        let until = words::moment(outage.until);
-        let words = format!("{}.{hosts} Waiting until {until}; press Ctrl-C to stop and resume later", failure.message);
-        if words != outage.said {
-            self.app.ui.talk(&words);
-            outage.said = words;
+    async fn report(&self, outage: &mut ApiDowntime, failure: &Failure) {
+        let hosts = look_at_hosts(&self.settings.hosts, &outage.boots).await;
+        let state = Some((failure.message.clone(), hosts.clone()));
+        if state != outage.reported {
+            self.runner.report(RunnerEvent::ApiUnavailable {
+                cause: &failure.message,
+                rebooting: outage.boots.len(),
+                hosts: hosts.as_deref(),
+                until: outage.until,
+            });
+            outage.reported = state;
         }
     }
 }
 
 /// The hosts that a run told to reboot.
-fn told(view: &RunView) -> Vec<Boot> {
+fn requested_reboots(view: &RunView) -> Vec<Boot> {
     let of = |step: &StepView| match &step.kind {
         StepKind::Activity { name, input, .. } if name == ArmReboot::NAME.as_str() => {
             Some(vec![input.to::<ArmReboot>().ok()?.boot])

@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 use windlass_engine::journal::private;
 use windlass_engine::mirror::MirrorState;
 
-use super::{CLUSTER, NONE};
+use super::options::{IN_CLUSTER, NONE};
 use crate::failure::{Failure, Kind};
 
 /// What is remembered beside the journal.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) struct Remembered {
+pub(crate) struct SavedReplica {
     /// The directory, or `cluster`; `none` if there are only mirrors in other clusters to be remembered.
     pub(crate) target: String,
     /// Whether nothing is changed on the cluster before the mirror has the intent.
@@ -28,12 +28,12 @@ pub(crate) struct Remembered {
     pub(super) cluster: Option<String>,
     /// The mirrors in other clusters, by their ids. Each has the runs of its own cluster only.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) elsewhere: BTreeMap<String, Seen>,
+    pub(super) elsewhere: BTreeMap<String, LastKnownReplica>,
 }
 
 /// A mirror as it was seen last.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Seen {
+pub(crate) struct LastKnownReplica {
     /// Whether the mirror says of itself that it is required, or may say so.
     pub(super) vouches: bool,
     /// How it stood.
@@ -42,7 +42,7 @@ pub(crate) struct Seen {
 
 const FILE: &str = "mirror.json";
 
-impl Remembered {
+impl SavedReplica {
     /// Reads what is remembered, also of a mirror that was ended.
     pub(super) fn read(dir: &Path) -> Result<Option<Self>, Failure> {
         let path = dir.join(FILE);
@@ -63,14 +63,14 @@ impl Remembered {
     }
 
     /// How the mirror of a run's cluster was seen last; a directory has the runs of all clusters.
-    pub(crate) fn seen(&self, cluster: Option<&str>) -> Seen {
-        let other = cluster.filter(|cluster| self.target == CLUSTER && self.cluster.as_deref() != Some(cluster));
-        let here = || Seen { vouches: self.vouches, state: self.state.clone() };
+    pub(crate) fn last_known(&self, cluster: Option<&str>) -> LastKnownReplica {
+        let other = cluster.filter(|cluster| self.target == IN_CLUSTER && self.cluster.as_deref() != Some(cluster));
+        let here = || LastKnownReplica { vouches: self.vouches, state: self.state.clone() };
         other.map_or_else(here, |other| self.elsewhere.get(other).cloned().unwrap_or_default())
     }
 
     /// Makes it durable; what says nothing is removed.
-    pub(super) fn keep(&self, dir: &Path) -> Result<(), Failure> {
+    pub(super) fn persist(&self, dir: &Path) -> Result<(), Failure> {
         let path = dir.join(FILE);
         if self.target != NONE || !self.elsewhere.is_empty() {
             return self.save(dir).map_err(|error| Failure::io("writing", &path, &error));

@@ -1,6 +1,7 @@
 //! The input of a run, whichever workflow it is for: what was asked, and what the plan pinned.
 
 use windlass_activities::update::estimate::Estimates;
+use windlass_activities::update::health::HealthProbes;
 use windlass_activities::windows::Calendar;
 use windlass_cluster::PoolName;
 use windlass_engine::foresee::{Deed, Foresight};
@@ -17,13 +18,12 @@ use windlass_workflows::{
     Terms,
 };
 
-use super::terms::refuse_missing_programs;
 use crate::failure::{Failure, Kind};
 use crate::roles::Purpose;
 
 /// The input of a run.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Input {
+pub enum WorkflowInput {
     /// Of an EUS-to-EUS update.
     Eus(EusUpdate),
     /// Of a cluster update.
@@ -42,9 +42,9 @@ pub(crate) enum Input {
     FromKuryr(KuryrMigration),
 }
 
-impl Input {
+impl WorkflowInput {
     /// Reads the input of a workflow.
-    pub(crate) fn read(workflow: &str, json: &Json) -> Result<Self, Failure> {
+    pub fn read(workflow: &str, json: &Json) -> Result<Self, Failure> {
         let unreadable = |e: serde_json::Error| {
             Failure::usage(format!("the input of {workflow} can't be read: {e}"), "plan again with this build")
         };
@@ -96,7 +96,7 @@ impl Input {
     }
 
     /// The role that its options need and that planning does not use.
-    pub(super) fn extra_role(&self) -> Option<Purpose> {
+    pub(crate) fn extra_role(&self) -> Option<Purpose> {
         match self {
             Self::Eus(EusUpdate { terms, .. }) | Self::Cluster(ClusterUpdate { terms, .. }) => {
                 terms.canary.as_ref().map(|_| Purpose::Canary)
@@ -111,12 +111,12 @@ impl Input {
     }
 
     /// What it does on this machine.
-    pub(crate) fn local_use(&self) -> Result<LocalUse, Failure> {
+    pub fn local_use(&self) -> Result<LocalUse, Failure> {
         Ok(LocalUse::of(self.workflow(), &self.json()?))
     }
 
     /// An input is recorded as it is, and would not work with its secrets replaced.
-    pub(super) fn refuse_secrets(&self) -> Result<(), Failure> {
+    pub fn refuse_secrets(&self) -> Result<(), Failure> {
         let Some(line) = self.local_use()?.lines().into_iter().find(|line| scrub(line) != *line) else { return Ok(()) };
         Err(Failure::usage(
             format!("this would put a secret into the plan and the journal: {}", scrub(&line)),
@@ -159,8 +159,8 @@ impl Input {
         terms.deadlines = true;
         terms.credentials.get_or_insert_default();
         terms.longest_window_seconds = terms.windows.as_ref().map(|calendar| calendar.longest(now).as_secs());
-        let told = terms.estimates.take();
-        terms.estimates = Some(super::terms::merged(estimates, told));
+        let given = terms.estimates.take();
+        terms.estimates = Some(merged(estimates, given));
         if let Some(layered) = layered {
             terms.layered = layered;
         }
@@ -204,4 +204,25 @@ impl Input {
         }
         self
     }
+}
+
+/// The commands run here, and a probe that can't be started would stop the run in the middle of a night.
+pub fn refuse_missing_programs(probes: &HealthProbes) -> Result<(), Failure> {
+    probes.check_programs().map_err(|error| Failure::with_advice(Kind::Usage, &error, "correct the probes, then plan again"))
+}
+
+/// What the cluster tells, with what a person expects in its place.
+fn merged(mut found: Estimates, given: Option<Estimates>) -> Estimates {
+    let Some(given) = given else { return found };
+    if given.hop.p90_seconds > 0 {
+        found.hop = given.hop;
+        found.source.retain(|source| !source.starts_with("control plane"));
+        found.source.push("control plane: as given with --expect-hop".to_owned());
+    }
+    if given.node.p90_seconds > 0 {
+        found.node = given.node;
+        found.source.retain(|source| !source.starts_with("node"));
+        found.source.push("node: as given with --expect-node".to_owned());
+    }
+    found
 }

@@ -7,41 +7,42 @@ use windlass_engine::journal::{JournalError, JournalReader, LockOwner, Records};
 use windlass_engine::remote::Remote;
 use windlass_engine::view::RunView;
 use windlass_engine::{Event, OpenRun, Record, RunId, Timestamp};
+use windlass_workflows::Plan;
 
 use crate::failure::Failure;
 
 /// A journal that exists, open for reading.
-pub(crate) struct Books {
-    pub(crate) dir: PathBuf,
+pub struct JournalView {
+    pub dir: PathBuf,
     reader: JournalReader,
 }
 
 /// The runs that could be read, oldest first, and what stopped the reading.
-pub(crate) struct Runs {
-    pub(crate) runs: Vec<OpenRun>,
-    pub(crate) damage: Option<JournalError>,
+pub struct ReadRuns {
+    pub runs: Vec<OpenRun>,
+    pub damage: Option<JournalError>,
 }
 
 /// One run, as far as it could be read.
-pub(crate) struct ReadRun {
-    pub(crate) view: RunView,
-    pub(crate) damage: Option<JournalError>,
+pub struct ReadRun {
+    pub view: RunView,
+    pub damage: Option<JournalError>,
 }
 
 /// Stands for the run that was created last.
-pub(crate) const LATEST: &str = "latest";
+pub const LATEST: &str = "latest";
 
 /// Shorter parts of a run's id are too likely to mean another run tomorrow.
 const SHORTEST_PART: usize = 4;
 
-impl Books {
+impl JournalView {
     /// Opens the journal in a directory.
-    pub(crate) fn open(dir: &Path) -> Result<Self, Failure> {
+    pub fn open(dir: &Path) -> Result<Self, Failure> {
         Ok(Self { dir: dir.to_owned(), reader: JournalReader::open(dir)? })
     }
 
     /// All runs, each folded to its open ends.
-    pub(crate) fn runs(&self) -> Runs {
+    pub fn runs(&self) -> ReadRuns {
         let mut runs: BTreeMap<RunId, OpenRun> = BTreeMap::new();
         let mut damage = None;
         for record in self.reader.records() {
@@ -52,11 +53,11 @@ impl Books {
         }
         let mut runs: Vec<OpenRun> = runs.into_values().collect();
         runs.sort_by_key(|run| (run.started_at, run.run));
-        Runs { runs, damage }
+        ReadRuns { runs, damage }
     }
 
     /// Which run held each change of a cluster last, by cluster and key: what a run leaves, a later one may take over.
-    pub(crate) fn last_holders(&self, runs: &[OpenRun]) -> BTreeMap<(Option<String>, String), RunId> {
+    pub fn last_holders(&self, runs: &[OpenRun]) -> BTreeMap<(Option<String>, String), RunId> {
         let clusters: BTreeMap<RunId, Option<String>> = runs.iter().map(|run| (run.run, run.cluster.clone())).collect();
         let mut holders = BTreeMap::new();
         for record in self.reader.records().map_while(Result::ok) {
@@ -68,7 +69,7 @@ impl Books {
     }
 
     /// One run, folded for display.
-    pub(crate) fn run(&self, run: RunId) -> Result<ReadRun, Failure> {
+    pub fn run(&self, run: RunId) -> Result<ReadRun, Failure> {
         let mut view: Option<RunView> = None;
         let mut damage = None;
         for record in self.records_of(run) {
@@ -87,7 +88,7 @@ impl Books {
 
     /// How many records there are behind one, and when the first of them was recorded; as far as the journal is readable. Of a
     /// cluster, those of its own runs and of runs that are bound to none.
-    pub(crate) fn beyond(&self, global: u64, of: Option<&str>) -> (u64, Option<Timestamp>) {
+    pub(crate) fn records_after(&self, global: u64, of: Option<&str>) -> (u64, Option<Timestamp>) {
         let last: u64 = self.reader.runs().runs.iter().map(|head| head.last_seq).sum();
         if last <= global {
             return (0, None);
@@ -97,9 +98,9 @@ impl Books {
             Some(_) => self.runs().runs.iter().filter(|run| is_other(run)).map(|run| run.run).collect(),
             None => BTreeSet::new(),
         };
-        let beyond = self.reader.records().map_while(Result::ok).filter(|record| record.global > global);
+        let records_after = self.reader.records().map_while(Result::ok).filter(|record| record.global > global);
         let (mut count, mut since) = (0, None);
-        for record in beyond.filter(|record| !others.contains(&record.run)) {
+        for record in records_after.filter(|record| !others.contains(&record.run)) {
             count += 1;
             since.get_or_insert(record.at);
         }
@@ -107,12 +108,17 @@ impl Books {
     }
 
     /// The records of one run.
-    pub(crate) fn records_of(&self, run: RunId) -> Records {
+    pub fn records_of(&self, run: RunId) -> Records {
         self.reader.records_of(run)
     }
 
+    /// The plan that a run was told last.
+    pub fn plan_of(&self, run: RunId) -> Option<Plan> {
+        self.records_of(run).map_while(Result::ok).filter_map(|record| plan_in(&record.event)).last()
+    }
+
     /// The run that is meant where none is named: the only open one.
-    pub(crate) fn only_open(&self) -> Result<RunId, Failure> {
+    pub fn only_open(&self) -> Result<RunId, Failure> {
         let readable = self.reader.runs();
         let open: Vec<RunId> = readable.runs.iter().filter(|head| !head.ended).map(|head| head.run).collect();
         match (open.as_slice(), readable.damage) {
@@ -120,19 +126,19 @@ impl Books {
             ([run], None) => Ok(*run),
             ([], None) => Err(Failure::not_found("no run is open", "`windlass list` shows all runs")),
             (several, None) => {
-                let message = format!("{} runs are open: {}", several.len(), names(several).join(", "));
+                let message = format!("{} runs are open: {}", several.len(), short_ids(several).join(", "));
                 Err(Failure::usage(message, "name the one you mean; `windlass list --open` shows what each is doing"))
             }
         }
     }
 
     /// The run that was named, or else the only open one.
-    pub(crate) fn resolve_or_open(&self, text: Option<&str>) -> Result<RunId, Failure> {
+    pub fn resolve_or_open(&self, text: Option<&str>) -> Result<RunId, Failure> {
         text.map_or_else(|| self.only_open(), |text| self.resolve(text))
     }
 
     /// The run that a full id, or a unique beginning or end of one, means.
-    pub(crate) fn resolve(&self, text: &str) -> Result<RunId, Failure> {
+    pub fn resolve(&self, text: &str) -> Result<RunId, Failure> {
         // As copied from a line of ours: `run …708192a3`.
         let text = text.trim().trim_start_matches("run").trim_start_matches([' ', '/', '…', '.']);
         if let Ok(run) = text.parse::<RunId>() {
@@ -147,26 +153,26 @@ impl Books {
         }
         let readable = self.reader.runs();
         let all = readable.runs.iter().map(|head| head.run);
-        let found: Vec<RunId> = all.filter(|run| fits(*run, &part)).collect();
+        let found: Vec<RunId> = all.filter(|run| matches_id(*run, &part)).collect();
         match (found.as_slice(), readable.damage) {
             ([run], _) => Ok(*run),
             ([], Some(damage)) => Err(damage.into()),
             ([], None) => Err(no_such_run(text)),
             (several, _) => {
-                let message = format!("{text} matches {} runs: {}", several.len(), names(several).join(", "));
+                let message = format!("{text} matches {} runs: {}", several.len(), short_ids(several).join(", "));
                 Err(Failure::usage(message, "use one of these ids"))
             }
         }
     }
 
     /// The worker that holds the journal, if one answers.
-    pub(crate) async fn worker(&self) -> Option<LockOwner> {
-        worker_of(&self.dir).await
+    pub async fn worker(&self) -> Option<LockOwner> {
+        find_worker(&self.dir).await
     }
 }
 
 /// The worker that holds the journal in a directory, if one answers.
-pub(crate) async fn worker_of(dir: &Path) -> Option<LockOwner> {
+pub async fn find_worker(dir: &Path) -> Option<LockOwner> {
     // The lock file outlives its worker; the socket answers only while it lives.
     Remote::connect(dir).await.ok()?;
     let text = std::fs::read_to_string(dir.join("worker.lock")).ok()?;
@@ -174,13 +180,13 @@ pub(crate) async fn worker_of(dir: &Path) -> Option<LockOwner> {
 }
 
 /// Whether a text is the beginning or the end of a run's id, or the beginning of its short one.
-pub(crate) fn fits(run: RunId, part: &str) -> bool {
+pub(crate) fn matches_id(run: RunId, part: &str) -> bool {
     let id = run.to_string();
     id.starts_with(part) || id.ends_with(part) || format!("{run:#}").starts_with(part)
 }
 
 /// What to call runs that stand side by side: their short ids, longer ones for those that share theirs.
-pub(crate) fn names(runs: &[RunId]) -> Vec<String> {
+pub fn short_ids(runs: &[RunId]) -> Vec<String> {
     let ids: Vec<String> = runs.iter().map(ToString::to_string).collect();
     let name = |(run, id): (&RunId, &String)| {
         let short = format!("{run:#}");
@@ -192,9 +198,18 @@ pub(crate) fn names(runs: &[RunId]) -> Vec<String> {
 }
 
 /// Whether a run should be under way and is driven by no worker: it was stopped, it crashed, or its machine was restarted.
-pub(crate) fn is_interrupted(run: &OpenRun, worker: Option<&LockOwner>) -> bool {
+pub fn is_interrupted(run: &OpenRun, worker: Option<&LockOwner>) -> bool {
     // A worker records that it takes a run up; one that has not is there for another run.
     worker.is_none_or(|worker| run.last_at < worker.since) && run.ended.is_none() && !run.waits_for_people()
+}
+
+/// The signal under which a run is told the plan that a person agreed to.
+pub const PLAN_SIGNAL: &str = "plan";
+
+/// The plan that an event tells a run, if it does.
+pub fn plan_in(event: &Event) -> Option<Plan> {
+    let Event::SignalReceived { signal, payload, .. } = event else { return None };
+    if signal == PLAN_SIGNAL { payload.to().ok() } else { None }
 }
 
 fn fold_into(runs: &mut BTreeMap<RunId, OpenRun>, record: &Record) {
@@ -209,7 +224,7 @@ fn no_run_yet() -> Failure {
 }
 
 /// What to say of a run that the journal does not have.
-pub(crate) fn no_such_run(text: &str) -> Failure {
+pub fn no_such_run(text: &str) -> Failure {
     Failure::not_found(format!("there is no run {text} in this journal"), "`windlass list` shows the runs")
 }
 
@@ -228,7 +243,7 @@ mod tests {
             id("018f2b6c-1d2e-7a3b-8c41-1e6f00000001"),
         ];
         let expect = ["f708192a3", "0708192a3", "00000000", "0-1e6f00000001", "1-1e6f00000001"];
-        assert_eq!(names(&runs), expect);
-        assert!(runs.iter().zip(&expect).all(|(run, name)| fits(*run, name)));
+        assert_eq!(short_ids(&runs), expect);
+        assert!(runs.iter().zip(&expect).all(|(run, name)| matches_id(*run, name)));
     }
 }

@@ -18,7 +18,7 @@ fn named(name: &str) -> Option<Tz> {
 }
 
 /// Its name in the IANA database; `UTC` if it has none.
-pub(crate) fn name() -> &'static str {
+pub fn name() -> &'static str {
     ZONE.map_or("UTC", Tz::name)
 }
 

@@ -5,8 +5,9 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use windlass_engine::RunId;
-use windlass_engine::journal::private;
+use windlass_engine::archive::{ImportError, import_run};
+use windlass_engine::journal::{DiskJournal, private};
+use windlass_engine::{Record, RunId};
 
 use crate::failure::{Failure, Kind};
 
@@ -15,28 +16,28 @@ const FILE: &str = "import.json";
 
 /// A run whose history is being taken in.
 #[derive(Serialize, Deserialize)]
-struct Mark {
+struct PendingImport {
     run: RunId,
     /// The command that goes on with it.
     finish: String,
 }
 
 /// The mark, for as long as the history is not whole.
-pub(crate) struct Intake {
+pub(crate) struct ImportMarker {
     path: PathBuf,
     /// Whether an earlier import of the same run was cut off.
-    goes_on: bool,
+    is_resumed: bool,
 }
 
-impl Intake {
+impl ImportMarker {
     /// Marks the journal, durably, before the first event; whoever calls holds its lock.
     pub(crate) fn begin(dir: &Path, run: RunId, finish: String) -> Result<Self, Failure> {
         let path = dir.join(FILE);
         if let Some(mark) = read(dir)? {
             // One history at a time: another one's mark must not be lost.
-            return if mark.run == run { Ok(Self { path, goes_on: true }) } else { Err(unfinished(&mark)) };
+            return if mark.run == run { Ok(Self { path, is_resumed: true }) } else { Err(unfinished(&mark)) };
         }
-        let text = serde_json::to_vec(&Mark { run, finish })
+        let text = serde_json::to_vec(&PendingImport { run, finish })
             .map_err(|e| Failure::new(Kind::Failed, format!("the import can't be recorded: {e}"), "retry"))?;
         let write = || {
             let mut file = private::create(&path)?;
@@ -45,29 +46,47 @@ impl Intake {
             fs::File::open(dir)?.sync_all()
         };
         write().map_err(|e| Failure::io("writing", &path, &e))?;
-        Ok(Self { path, goes_on: false })
+        Ok(Self { path, is_resumed: false })
+    }
+
+    /// Imports a history and returns how many events were new. The marker stays until [`Self::end`].
+    pub(crate) fn import(
+        &self,
+        journal: &mut DiskJournal,
+        records: Vec<Record>,
+        refused: &dyn Fn(&ImportError) -> Failure,
+    ) -> Result<usize, Failure> {
+        match import_run(journal, records) {
+            Ok(new) => Ok(new),
+            // The journal may now have any part of the history, so the marker stays.
+            Err(ImportError::Journal(error)) => Err(error.into()),
+            Err(error) => {
+                self.abandon()?;
+                Err(refused(&error))
+            }
+        }
     }
 
     /// Nothing was taken in now, so what an earlier import left is all there is.
-    pub(crate) fn give_up(self) -> Result<(), Failure> {
-        if self.goes_on { Ok(()) } else { self.end() }
+    fn abandon(&self) -> Result<(), Failure> {
+        if self.is_resumed { Ok(()) } else { self.end() }
     }
 
     /// The history is whole.
-    pub(crate) fn end(self) -> Result<(), Failure> {
+    pub(crate) fn end(&self) -> Result<(), Failure> {
         fs::remove_file(&self.path).map_err(|e| Failure::io("removing", &self.path, &e))
     }
 }
 
 /// Refuses to drive a run of which only the beginning was taken in.
-pub(crate) fn refuse_unfinished(dir: &Path, driven: Option<RunId>) -> Result<(), Failure> {
+pub(crate) fn refuse_unfinished_import(dir: &Path, driven: Option<RunId>) -> Result<(), Failure> {
     match read(dir)? {
         Some(mark) if driven.is_none_or(|driven| driven == mark.run) => Err(unfinished(&mark)),
         Some(_) | None => Ok(()),
     }
 }
 
-fn read(dir: &Path) -> Result<Option<Mark>, Failure> {
+fn read(dir: &Path) -> Result<Option<PendingImport>, Failure> {
     let path = dir.join(FILE);
     let bytes = match fs::read(&path) {
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
@@ -77,7 +96,7 @@ fn read(dir: &Path) -> Result<Option<Mark>, Failure> {
     Ok(serde_json::from_slice(&bytes).ok())
 }
 
-fn unfinished(mark: &Mark) -> Failure {
+fn unfinished(mark: &PendingImport) -> Failure {
     let message = format!("the import of run {:#} was interrupted, so its history may be incomplete", mark.run);
     Failure::new(Kind::NeedsPerson, message, mark.finish.clone())
 }

@@ -5,24 +5,25 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use windlass_activities::preflight::{Check, CheckVerdict, PreflightReport};
-use windlass_cluster::{Cluster, Settings, lease};
+use windlass_cluster::{Cluster, lease};
 use windlass_engine::journal::LockOwner;
 use windlass_engine::{OpenRun, RunId};
 
-use crate::app::App;
-use crate::books::{Books, worker_of};
+use crate::connect::ClusterAccess;
+use crate::event::RunnerEvent;
 use crate::failure::{Failure, Kind};
-use crate::ui::Ui;
-use crate::{ownership, procedure, words};
+use crate::journal::find_worker;
+use crate::runner::Runner;
+use crate::{local_time, ownership};
 
 /// A run of this journal that is open on the cluster at hand.
 #[derive(Debug)]
-pub(crate) struct OpenHere {
+pub struct BlockingRun {
     run: RunId,
     /// Which run, and whether it is running.
-    line: String,
+    pub summary: String,
     /// The command that continues it, or shows it if it is running.
-    next: String,
+    pub next: String,
     kind: Kind,
 }
 
@@ -30,49 +31,39 @@ pub(crate) struct OpenHere {
 const CAUSED: [&str; 9] =
     ["acknowledgements", "cordons", "health-checks", "leftovers", "nodes", "operators", "pools", "upgradeable", "version"];
 
-/// Connects to the cluster and looks for an open run on it. If the cluster can't be reached, what the journal knows is said first.
-pub(crate) async fn connect(app: &App, settings: Settings) -> Result<(Arc<Cluster>, Option<OpenHere>), Failure> {
-    let mut open = open_runs(app);
-    let cluster = match procedure::connect(app, settings).await {
-        Ok(cluster) => cluster,
-        Err(failure) => {
+impl Runner {
+    /// If the cluster can't be reached, reports the journal's open runs before it fails.
+    pub(super) async fn connect_and_find_open_run(
+        &self,
+        access: &ClusterAccess,
+    ) -> Result<(Arc<Cluster>, Option<BlockingRun>), Failure> {
+        let mut open = open_runs(self);
+        let cluster = self.connect(access).await.inspect_err(|_| {
             for run in &open {
-                let cluster = run.cluster.as_deref().unwrap_or("unknown");
-                let title = title(run);
-                app.ui.talk(&format!("{title} is open on cluster {cluster}; to continue it: windlass resume {:#}", run.run));
+                self.report(RunnerEvent::OpenRunUnreachable { run, title: &title(run) });
             }
-            return Err(failure);
+        })?;
+        open.retain(|run| run.cluster.as_deref() == Some(cluster.id().as_str()));
+        if open.is_empty() {
+            return Ok((cluster, None));
         }
-    };
-    open.retain(|run| run.cluster.as_deref() == Some(cluster.id().as_str()));
-    if open.is_empty() {
-        return Ok((cluster, None));
+        let dir = self.journal_dir()?;
+        let elsewhere = match ownership::existing_holder(dir)? {
+            // If the lease can't be read, what the journal says counts.
+            Some(holder) => lease::adopted_by_others(&cluster, &holder).await.unwrap_or_default(),
+            None => BTreeSet::new(),
+        };
+        let blocking = match open.iter().rfind(|run| !elsewhere.contains(&run.run)) {
+            Some(run) => Some(BlockingRun::of(run, find_worker(dir).await.as_ref())),
+            None => None,
+        };
+        Ok((cluster, blocking))
     }
-    let dir = app.journal()?;
-    let elsewhere = match ownership::known(&dir)? {
-        // If the lease can't be read, what the journal says counts.
-        Some(us) => lease::adopted_by_others(&cluster, &us).await.unwrap_or_default(),
-        None => BTreeSet::new(),
-    };
-    let last = open.iter().rfind(|run| !elsewhere.contains(&run.run));
-    let worker = worker_of(&dir).await;
-    let here = last.map(|run| OpenHere::of(run, worker.as_ref()));
-    Ok((cluster, here))
-}
-
-/// As [`connect`], for commands that go on all the same: says at once which run is open.
-pub(crate) async fn connect_and_say(app: &App, settings: Settings) -> Result<(Arc<Cluster>, Option<OpenHere>), Failure> {
-    let (cluster, here) = connect(app, settings).await?;
-    if let Some(here) = &here {
-        here.say(&app.ui);
-    }
-    Ok((cluster, here))
 }
 
 /// The runs that have not ended, oldest first. A journal that can't be read is the business of commands that need it.
-fn open_runs(app: &App) -> Vec<OpenRun> {
-    let books = app.journal().and_then(|dir| Books::open(&dir));
-    let runs = books.map(|books| books.runs().runs).unwrap_or_default();
+fn open_runs(runner: &Runner) -> Vec<OpenRun> {
+    let runs = runner.view().map(|journal| journal.runs().runs).unwrap_or_default();
     runs.into_iter().filter(|run| run.ended.is_none()).collect()
 }
 
@@ -85,19 +76,19 @@ fn title(run: &OpenRun) -> String {
     format!("run {:#} ({}{target})", run.run, run.workflow)
 }
 
-impl OpenHere {
+impl BlockingRun {
     fn of(run: &OpenRun, worker: Option<&LockOwner>) -> Self {
         let (id, title) = (run.run, title(run));
-        let last_active = words::moment(run.last_at);
-        let (kind, line, next) = match (worker, &run.paused) {
+        let last_active = local_time::moment(run.last_at);
+        let (kind, summary, next) = match (worker, &run.paused) {
             (Some(owner), None) if run.parked.is_none() => {
-                let since = words::moment(owner.since);
-                let line = format!("{title} is running on this cluster: pid {} on {}, since {since}", owner.pid, owner.host);
-                (Kind::Busy, line, format!("windlass status {id:#} --watch"))
+                let since = local_time::moment(owner.since);
+                let summary = format!("{title} is running on this cluster: pid {} on {}, since {since}", owner.pid, owner.host);
+                (Kind::Busy, summary, format!("windlass status {id:#} --watch"))
             }
             (_, Some(pause)) => {
-                let line = format!("{title} is open on this cluster, paused by {}: {}", pause.by, pause.reason);
-                (Kind::NeedsPerson, line, format!("windlass unpause {id:#} && windlass resume {id:#}"))
+                let summary = format!("{title} is open on this cluster, paused by {}: {}", pause.by, pause.reason);
+                (Kind::NeedsPerson, summary, format!("windlass unpause {id:#} && windlass resume {id:#}"))
             }
             (Some(_), None) => {
                 (Kind::NeedsPerson, format!("{title} is parked on this cluster"), format!("windlass explain {id:#}"))
@@ -108,38 +99,31 @@ impl OpenHere {
                 format!("windlass resume {id:#}"),
             ),
         };
-        Self { run: id, line, next, kind }
-    }
-
-    /// Says it before anything else.
-    fn say(&self, ui: &Ui) {
-        ui.talk(&self.line);
-        ui.talk(&format!("next: {}", self.next));
-        ui.talk("");
+        Self { run: id, summary, next, kind }
     }
 
     /// Another run can't start beside it.
     pub(crate) fn refusal(self) -> Failure {
-        Failure::new(self.kind, self.line, self.next)
+        Failure::new(self.kind, self.summary, self.next)
     }
 
     /// The run.
-    pub(crate) fn id(&self) -> RunId {
+    pub fn id(&self) -> RunId {
         self.run
     }
 
     /// What fails while the run is open mostly fails because of it, so the way on is the run's, not that of the check.
-    pub(crate) fn explains(&self, failure: Failure) -> Failure {
+    pub fn explains(&self, failure: Failure) -> Failure {
         Failure { next: self.next.clone(), ..failure }
     }
 
     /// Why a plan that was just shown can't be carried out now.
-    pub(crate) fn blocks(&self, workflow: &str) -> Failure {
+    pub fn blocks(&self, workflow: &str) -> Failure {
         Failure::new(Kind::Failed, format!("{workflow} can't start while run {:#} is open", self.run), self.next.clone())
     }
 
     /// The same for the checks of a preflight: a pool that the run has paused must not be unpaused by hand.
-    pub(crate) fn explains_checks(&self, report: &mut PreflightReport) {
+    pub fn explains_checks(&self, report: &mut PreflightReport) {
         let is_of_run = |check: &&mut Check| check.verdict == CheckVerdict::Block && CAUSED.contains(&check.id.as_str());
         for check in report.checks.iter_mut().filter(is_of_run) {
             check.remedy = Some(format!("run {:#} is open, and may be the cause: {}", self.run, self.next));
@@ -187,10 +171,10 @@ mod tests {
     fn one_command_goes_on_with_it() {
         let owner = LockOwner { pid: 4242, host: "bastion".to_owned(), since: Timestamp::from_micros(0) };
         let run = run("eus-update", &serde_json::json!({"target": "4.18"}));
-        let idle = OpenHere::of(&run, None).refusal();
+        let idle = BlockingRun::of(&run, None).refusal();
         assert_eq!((idle.kind, idle.next.as_str()), (Kind::NeedsPerson, "windlass resume 8a8a8a8a"));
         assert!(idle.message.starts_with("run 8a8a8a8a (eus-update to 4.18) is open on this cluster and not running"));
-        let driven = OpenHere::of(&run, Some(&owner)).refusal();
+        let driven = BlockingRun::of(&run, Some(&owner)).refusal();
         assert_eq!((driven.kind, driven.next.as_str()), (Kind::Busy, "windlass status 8a8a8a8a --watch"));
         assert!(driven.message.contains("pid 4242 on bastion"), "{}", driven.message);
     }

@@ -191,7 +191,7 @@ const KURYR: &[ActivityName] = &[
 ];
 
 /// What asks for the permissions of `windlass snapshot`.
-pub(crate) const SNAPSHOT: &str = "snapshot";
+pub const SNAPSHOT: &str = "snapshot";
 
 /// Every command first reads which cluster it is.
 const CONNECT: Permission = on("get", "config.openshift.io", "clusterversions").named("version");
@@ -201,7 +201,7 @@ const IDENTIFY: Permission = on("get", "", "namespaces").named("kube-system");
 
 /// What a role is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Purpose {
+pub enum Purpose {
     Always,
     Hosts,
     Canary,
@@ -213,7 +213,7 @@ pub(crate) enum Purpose {
 
 impl Purpose {
     /// The end of the role's name, and what it gives to those who hold it.
-    pub(crate) fn described(self) -> (&'static str, &'static str) {
+    pub fn described(self) -> (&'static str, &'static str) {
         match self {
             Self::Always => ("", "What every run needs."),
             Self::Hosts => ("-hosts", "Reaches the hosts through privileged pods. This gives root on every node."),
@@ -235,7 +235,7 @@ impl Purpose {
 type Roles = Vec<(Purpose, BTreeSet<Permission>)>;
 
 /// All roles that a workflow may need; none if there is no such workflow.
-pub(crate) fn of(workflow: &str, kube_ovn: &OvnNamespace) -> Option<Roles> {
+pub fn of(workflow: &str, kube_ovn: &OvnNamespace) -> Option<Roles> {
     use NetworkPlugin::{Kuryr, OpenShiftSdn, OvnKubernetes};
     let options = vec![(Purpose::Canary, needed(&[CANARY])), (Purpose::Disconnected, needed(&[&[CheckDisconnected::NAME]]))];
     let (mut always, mut roles) = match workflow {
@@ -290,7 +290,7 @@ fn reads(kept: &Kept) -> Vec<Permission> {
 }
 
 /// A blocker for what the login lacks of a role that an option needs. The run would find that out half-way.
-pub(crate) async fn missing(
+pub async fn missing(
     cluster: &Cluster,
     workflow: &str,
     purpose: Purpose,

@@ -5,13 +5,13 @@ use std::path::Path;
 use windlass_cluster::{ClusterId, PoolName};
 use windlass_workflows::paused_pool;
 
-use crate::books::Books;
+use super::view::JournalView;
 
 /// The pools that runs of this journal left paused and that no later run took over.
 pub(crate) fn left_paused(dir: &Path, cluster: &ClusterId) -> Vec<PoolName> {
     // Without a journal no run of ours left anything; what is damaged is told by whoever opens it to write.
-    let Ok(books) = Books::open(dir) else { return Vec::new() };
-    let (runs, cluster) = (books.runs().runs, cluster.to_string());
+    let Ok(journal) = JournalView::open(dir) else { return Vec::new() };
+    let (runs, cluster) = (journal.runs().runs, cluster.to_string());
     let has_left = |run: &&windlass_engine::OpenRun| {
         run.ended.is_some() && run.cluster.as_ref() == Some(&cluster) && run.held.keys().any(|key| paused_pool(key).is_some())
     };
@@ -19,7 +19,7 @@ pub(crate) fn left_paused(dir: &Path, cluster: &ClusterId) -> Vec<PoolName> {
     if leaving.is_empty() {
         return Vec::new();
     }
-    let holders = books.last_holders(&runs);
+    let holders = journal.last_holders(&runs);
     let mut pools = Vec::new();
     for run in leaving {
         let is_last = |key: &&String| holders.get(&(Some(cluster.clone()), (*key).clone())) == Some(&run.run);

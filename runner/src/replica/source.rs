@@ -8,28 +8,28 @@ use windlass_cluster::replica::read_cluster;
 use windlass_cluster::shell::quote;
 use windlass_engine::mirror::{Adoptable, MirrorError, adoptable, read_directory};
 
-use super::CLUSTER;
+use super::options::IN_CLUSTER;
 use crate::failure::{Failure, Kind};
 
 /// Where the mirrors of lost journals are.
-pub(crate) enum Source {
+pub(crate) enum ReplicaSource {
     /// In a directory.
     Directory(PathBuf),
     /// In the cluster that the runs are about.
     Cluster(Arc<Cluster>),
 }
 
-impl Source {
+impl ReplicaSource {
     /// What it is called, wherever one stands.
     pub(crate) fn name(&self) -> String {
         match self {
             Self::Directory(path) => std::path::absolute(path).unwrap_or_else(|_| path.clone()).display().to_string(),
-            Self::Cluster(_) => CLUSTER.to_owned(),
+            Self::Cluster(_) => IN_CLUSTER.to_owned(),
         }
     }
 
     /// The runs that have not ended. A directory is read beside the event loop, for a share may hang.
-    pub(crate) async fn look(&self) -> Result<Vec<Adoptable>, Failure> {
+    pub(crate) async fn open_runs(&self) -> Result<Vec<Adoptable>, Failure> {
         let copies = match self {
             Self::Cluster(cluster) => read_cluster(cluster).await,
             Self::Directory(path) => {
@@ -66,7 +66,7 @@ impl Source {
     }
 
     /// What to do if there is nothing in it.
-    pub(crate) fn is_empty(&self) -> Failure {
+    pub(crate) fn no_open_run(&self) -> Failure {
         let next = match self {
             Self::Directory(_) => "use the directory that was given to --mirror",
             Self::Cluster(_) => {

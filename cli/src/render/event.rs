@@ -1,0 +1,127 @@
+//! The runner's events, as lines on stderr.
+
+use windlass_cluster::shell::quote;
+use windlass_engine::journal::RecoveryNote;
+use windlass_engine::mirror::Adoptable;
+use windlass_engine::{OpenRun, Timestamp};
+use windlass_runner::{RunnerEvent, local_time};
+
+use crate::render::list::{ago, step};
+use crate::ui::Ui;
+use crate::words;
+
+pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
+    let is_warning = matches!(
+        event,
+        RunnerEvent::JournalReadableByOthers { .. } | RunnerEvent::JournalNotPrivate { .. } | RunnerEvent::ProbeNotAllowed { .. }
+    );
+    for line in lines(event) {
+        if is_warning {
+            ui.insist(&line);
+        } else {
+            ui.talk(&line);
+        }
+    }
+}
+
+fn lines(event: RunnerEvent<'_>) -> Vec<String> {
+    let line = match event {
+        RunnerEvent::JournalReadableByOthers { dir } => {
+            format!("warning: other users can read the journal; fix it with: chmod -R go= {}", quote(dir.display()))
+        }
+        RunnerEvent::JournalNotPrivate { path, error } => format!("warning: {}: {error}", path.display()),
+        RunnerEvent::JournalRecovered(note) => return recovery(note).into_iter().collect(),
+        RunnerEvent::ServerUnverified => SERVER_UNVERIFIED.to_owned(),
+        RunnerEvent::OpenRunUnreachable { run, title } => open_run(run, title),
+        RunnerEvent::ApiUnavailable { cause, rebooting, hosts, until } => outage(cause, rebooting, hosts, until),
+        RunnerEvent::LeaseProgress(text) => text.to_owned(),
+        RunnerEvent::LeaseKept => LEASE_KEPT.to_owned(),
+        RunnerEvent::LeaseNotReleased { cause } => {
+            format!("could not release the cluster lease, it will expire on its own: {cause}")
+        }
+        RunnerEvent::ReplicaUnavailable { replica, cause, required } => replica_unavailable(replica, cause, required),
+        RunnerEvent::ReplicaIncomplete { replica } => {
+            format!("mirror {replica}: the last records are missing; the next worker adds them")
+        }
+        RunnerEvent::RunSkipped(failure) => format!("{}: {}", failure.message, failure.next),
+        RunnerEvent::RunOnOtherCluster { run, bound_to, connected_to } => {
+            format!("run {run:#} skipped: it belongs to cluster {bound_to}, not to this one, {connected_to}")
+        }
+        RunnerEvent::RunStaysParked(run) => format!("run {run:#} stays parked; `windlass resume {run:#}` continues it"),
+        RunnerEvent::ProbeNotAllowed { run, cause } => format!("warning: run {run:#} will park at its next probe: {cause}"),
+        RunnerEvent::RunFound { replica, found, now } => return adoptable(replica, found, now),
+        RunnerEvent::ReplicaSuperseded { run, journal } => format!(
+            "run {run:#} has since been adopted into journal {journal}, which this mirror does \
+             not cover: later steps may have changed the cluster"
+        ),
+        RunnerEvent::RunAdopted { run, events, journal } => {
+            format!("run {run:#} adopted: {} from journal {journal}", words::count(events, "event"))
+        }
+        RunnerEvent::RunAlreadyAdopted(run) => format!("run {run:#} was already adopted into this journal"),
+    };
+    vec![line]
+}
+
+const SERVER_UNVERIFIED: &str = "warning: the kubeconfig does not verify the API server (insecure-skip-tls-verify, or http://)";
+const LEASE_KEPT: &str = "the cluster lease is kept until it expires, because the result of the last write is unknown";
+
+fn recovery(note: &RecoveryNote) -> Option<String> {
+    match note {
+        RecoveryNote::TailCut { segment, bytes, last_good } => Some(format!(
+            "journal: removed an incomplete last write from {} ({bytes} bytes after record \
+             {last_good}); no progress was lost",
+            segment.display()
+        )),
+        RecoveryNote::StoreRebuilt { reason, records, moved_to } => {
+            let moved =
+                moved_to.as_ref().map(|path| format!("; the old one was moved to {}", path.display())).unwrap_or_default();
+            Some(format!("journal: rebuilt the index of {records} records: {reason}{moved}"))
+        }
+        RecoveryNote::StoreLost { reason } => {
+            Some(format!("journal: the index can't be used, reading runs takes longer: {reason}"))
+        }
+        RecoveryNote::StoreCaughtUp { records } => {
+            tracing::debug!(records, "added the last records, which the store lacked");
+            None
+        }
+    }
+}
+
+fn open_run(run: &OpenRun, title: &str) -> String {
+    let cluster = run.cluster.as_deref().unwrap_or("unknown");
+    format!("{title} is open on cluster {cluster}; to continue it: windlass resume {:#}", run.run)
+}
+
+fn outage(cause: &str, rebooting: usize, hosts: Option<&str>, until: Timestamp) -> String {
+    let hosts = match (rebooting, hosts) {
+        (0, _) => String::new(),
+        (_, Some(hosts)) => format!(" The hosts are rebooting: {hosts}."),
+        (_, None) => format!(" {rebooting} hosts are rebooting."),
+    };
+    let until = local_time::moment(until);
+    format!("{cause}.{hosts} Waiting until {until}; press Ctrl-C to stop and resume later")
+}
+
+fn replica_unavailable(replica: &str, cause: &str, required: bool) -> String {
+    let effect = if required { "the cluster is not changed until it is back" } else { "it will be updated later" };
+    format!("mirror {replica}: {cause}; {effect}")
+}
+
+fn adoptable(replica: &str, found: &Adoptable, now: Timestamp) -> Vec<String> {
+    let Some((state, last)) = OpenRun::fold(&found.records).zip(found.records.last()) else { return Vec::new() };
+    let at = step(&state).map(|step| format!(", at: {step}")).unwrap_or_default();
+    let summary = format!(
+        "run {:#} ({}) in mirror {replica} of journal {}: {}, the last {}{at}",
+        found.run,
+        state.workflow,
+        found.journal,
+        words::count(found.records.len(), "event"),
+        ago(last.at, now),
+    );
+    let coverage = if found.required {
+        "  the mirror was required: it has every change that was made to the cluster"
+    } else {
+        "  the mirror was not required: later steps, unknown here, may have changed the cluster"
+    };
+    vec![summary, coverage.to_owned()]
+}

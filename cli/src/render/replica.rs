@@ -1,0 +1,36 @@
+//! How a mirror stands, with and without a worker.
+
+use serde_json::{Value, json};
+use windlass_engine::Timestamp;
+use windlass_runner::ReplicaStatus;
+
+use crate::words;
+
+/// In one line, for people.
+pub(crate) fn text(status: &ReplicaStatus, now: Timestamp) -> String {
+    let ReplicaStatus { target, required, state, .. } = status;
+    let required = if *required { ", required" } else { "" };
+    let error = state.error.as_ref().map(|error| format!(": {error}")).unwrap_or_default();
+    let lag = match status.since {
+        Some(since) => {
+            let records = words::count(usize::try_from(status.behind).unwrap_or(usize::MAX), "record");
+            format!("{records} behind for {}", words::duration(now.since(since)))
+        }
+        None => "up to date".to_owned(),
+    };
+    format!("{target}{required}: {lag}{error}")
+}
+
+/// For programs.
+pub(crate) fn object(status: &ReplicaStatus) -> Value {
+    let ReplicaStatus { target, required, state, .. } = status;
+    json!({
+        "target": target,
+        "required": required,
+        "held_to": state.held_to,
+        "behind": status.behind,
+        "since": status.since.map(words::rfc3339),
+        "error": state.error,
+        "refused": state.refused,
+    })
+}

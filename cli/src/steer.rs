@@ -1,0 +1,27 @@
+//! Sending a request to a run from the command line.
+
+use windlass_engine::RunId;
+use windlass_engine::control::What;
+use windlass_runner::{Delivery, user_request};
+
+use crate::app::App;
+use crate::exit::{Exit, Outcome};
+
+/// Tells a run something, and says that it is done.
+pub(crate) async fn send(app: &App, run: RunId, reason: Option<String>, what: What, done: &str) -> Outcome {
+    // Neither moves a run, so nothing follows.
+    let moves = !matches!(what, What::Pause | What::Note { .. });
+    let delivery = app.runner.send(user_request(run, reason, what), &app.clock()).await?;
+    app.ui.talk(&format!("run {run:#}: {done}"));
+    if moves {
+        print_next(app, run, delivery);
+    }
+    Ok(Exit::Done)
+}
+
+/// Prints what to type next, if the run does not continue by itself.
+pub(crate) fn print_next(app: &App, run: RunId, delivery: Delivery) {
+    if delivery == Delivery::Offline {
+        app.ui.talk(&format!("next: windlass resume {run:#}"));
+    }
+}

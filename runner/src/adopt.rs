@@ -1,0 +1,250 @@
+//! Taking over the open runs of a lost machine from the replica of its journal.
+
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use windlass_cluster::Cluster;
+use windlass_cluster::lease::Taking;
+use windlass_cluster::shell::quote;
+use windlass_engine::archive::ImportError;
+use windlass_engine::journal::{DiskJournal, Journal as _};
+use windlass_engine::mirror::Adoptable;
+use windlass_engine::secrets::scrub;
+use windlass_engine::{Clock, Event, NewEvent, OpenRun, Record, RunId};
+use windlass_workflows::local::LocalUse;
+
+use crate::connect::{ClusterAccess, wrong_cluster};
+use crate::event::RunnerEvent;
+use crate::failure::{Failure, Kind};
+use crate::identity::{current_user, hostname};
+use crate::journal::{ImportMarker, matches_id, short_ids};
+use crate::ownership::{self, Ownership};
+use crate::replica::{IN_CLUSTER, ReplicaOptions, ReplicaSource};
+use crate::runner::{Runner, RunnerFuture};
+use crate::session::Session;
+
+#[derive(Clone, Debug)]
+pub struct AdoptOptions {
+    /// The replica to read: a directory, or [`IN_CLUSTER`].
+    pub from: String,
+    /// An id, or a unique prefix or suffix of one; all open runs if absent.
+    pub run: Option<String>,
+    /// Take the lease even if its holder is alive.
+    pub force: bool,
+    pub reason: Option<String>,
+    /// The replica of this journal from now on.
+    pub replica: ReplicaOptions,
+}
+
+impl AdoptOptions {
+    fn reason(&self) -> Option<String> {
+        self.reason.as_deref().map(|reason| scrub(reason).into_owned())
+    }
+}
+
+/// Decides whether a run from elsewhere may run programs, read files and contact hosts from this machine.
+pub trait LocalUseApprover: Sync {
+    /// Succeeds only if the user allows all of `uses`, which may be empty.
+    fn approve<'a>(&'a self, source: &'a str, uses: &'a [String]) -> RunnerFuture<'a, ()>;
+}
+
+/// Runs that now belong to this journal. Drive the session, or close it.
+#[must_use]
+pub struct Adopted {
+    pub session: Session,
+    pub runs: Vec<RunId>,
+    /// How many are paused. Adoption pauses a run if the replica may lack its last steps.
+    pub paused: usize,
+}
+
+impl Runner {
+    /// Takes over the cluster's lease, then copies its open runs from a replica into the journal.
+    pub fn adopt<'a>(
+        &'a self,
+        access: &'a ClusterAccess,
+        options: &'a AdoptOptions,
+        approver: &'a dyn LocalUseApprover,
+    ) -> RunnerFuture<'a, Adopted> {
+        Box::pin(async move {
+            let source = if options.from == IN_CLUSTER {
+                ReplicaSource::Cluster(self.connect(access).await?)
+            } else {
+                ReplicaSource::Directory(PathBuf::from(&options.from))
+            };
+            RunAdoption { runner: self, access, options, source }.run(approver).await
+        })
+    }
+}
+
+struct RunAdoption<'a> {
+    runner: &'a Runner,
+    access: &'a ClusterAccess,
+    options: &'a AdoptOptions,
+    source: ReplicaSource,
+}
+
+impl RunAdoption<'_> {
+    async fn run(&self, approver: &dyn LocalUseApprover) -> Result<Adopted, Failure> {
+        let replica = &self.options.from;
+        let found = select_runs(self.options, &self.source, self.source.open_runs().await?)?;
+        let now = self.access.settings.clock.now();
+        for found in &found {
+            self.runner.report(RunnerEvent::RunFound { replica, found, now });
+        }
+        let cluster = match &self.source {
+            ReplicaSource::Cluster(cluster) => cluster.clone(),
+            ReplicaSource::Directory(_) => self.runner.connect(self.access).await?,
+        };
+        let runs = self.runs_of(&cluster, &found)?;
+        // Replicas are not signed: anyone with write access decides what a run does.
+        let allowed = local_uses(&found, &runs);
+        approver.approve(&format!("A run from mirror {replica}"), &allowed).await?;
+        for run in states(&found, &runs) {
+            self.runner.warn_of_plain_http(&run, &cluster);
+        }
+        self.take_over(cluster, runs, &allowed).await
+    }
+
+    fn runs_of(&self, cluster: &Cluster, found: &[Adoptable]) -> Result<Vec<RunId>, Failure> {
+        let mut runs = Vec::new();
+        for found in found {
+            let bound_to = OpenRun::fold(&found.records).and_then(|state| state.cluster);
+            if self.runner.belongs_to(cluster, found.run, bound_to.as_deref(), self.options.run.is_some())? {
+                runs.push(found.run);
+            }
+        }
+        if runs.is_empty() {
+            return Err(wrong_cluster(format!(
+                "no open run in mirror {} belongs to cluster {}",
+                self.options.from,
+                cluster.id()
+            )));
+        }
+        Ok(runs)
+    }
+
+    async fn take_over(&self, cluster: Arc<Cluster>, runs: Vec<RunId>, allowed: &[String]) -> Result<Adopted, Failure> {
+        let from = &self.options.from;
+        let only = if let [run] = runs.as_slice() { Some(*run) } else { None };
+        let mut session = Session::open(self.runner, cluster, &self.access.settings.clock, only)?;
+        // The lease comes first, so that no write of the old worker can still take effect.
+        let reason = self.options.reason().unwrap_or_else(|| format!("adopted from mirror {from}"));
+        let mode = Taking::Over { reason, force: self.options.force };
+        let id = session.journal.id();
+        let ownership = ownership::acquire(self.runner, &session.cluster, id, &mode, &runs).await?;
+        // The replica may have grown since it was first read.
+        let found = self.source.open_runs().await?;
+        if local_uses(&found, &runs).iter().any(|line| !allowed.contains(line)) {
+            ownership.release(self.runner).await;
+            let message = format!("a run in mirror {from} was rewritten while it was being adopted; nothing was run");
+            return Err(Failure::new(Kind::Damaged, message, "find out who can write to the mirror"));
+        }
+        let mut paused = 0;
+        for found in found.into_iter().filter(|found| runs.contains(&found.run)) {
+            let is_superseded = self.is_superseded(&ownership, &found);
+            paused += usize::from(self.import(&mut session, found, is_superseded)?);
+        }
+        // Only now: until the import, this journal's own replica may be ahead of it.
+        session.attach_replica(&self.options.replica, Some(ownership)).await?;
+        session.exclude_runs_adopted_elsewhere();
+        Ok(Adopted { session, runs, paused })
+    }
+
+    /// Whether another journal has adopted the run since, and may have continued it.
+    fn is_superseded(&self, ownership: &Ownership, found: &Adoptable) -> bool {
+        let adopter = ownership.adopted_after(found.run).filter(|journal| *journal != found.journal);
+        if let Some(journal) = adopter {
+            self.runner.report(RunnerEvent::ReplicaSuperseded { run: found.run, journal });
+        }
+        adopter.is_some()
+    }
+
+    /// Imports a run and records its adoption. Returns whether the run is paused.
+    fn import(&self, session: &mut Session, found: Adoptable, is_superseded: bool) -> Result<bool, Failure> {
+        let Adoptable { run, journal: origin, required, records } = found;
+        let replicated = records.len() as u64;
+        let retry = format!("windlass adopt --from {} {run}", quote(self.source.name()));
+        let marker = ImportMarker::begin(self.runner.journal_dir()?, run, retry)?;
+        let new = marker.import(&mut session.journal, records, &|error| import_refused(run, error))?;
+        let history = history(&mut session.journal, run)?;
+
+        let started_here = new == 0 && origin == session.journal.id().to_string();
+        let is_adoption = |record: &Record| record.seq > replicated && matches!(record.event, Event::RunAdopted { .. });
+        let already_ours = started_here || history.iter().any(is_adoption);
+        let is_complete = (required || already_ours) && !is_superseded;
+        let was_paused = OpenRun::fold(&history).is_some_and(|state| state.paused.is_some());
+
+        let mut events = Vec::new();
+        if !already_ours {
+            let from = format!("mirror {} of journal {origin}", self.options.from);
+            events.push(Event::RunAdopted { from, host: hostname(), by: current_user(), reason: self.options.reason() });
+        }
+        if !is_complete && !was_paused {
+            events.push(Event::RunPaused { by: current_user(), reason: PAUSE_REASON.to_owned() });
+        }
+        if !events.is_empty() {
+            // One commit, so that a crash can't leave the run adopted but not paused.
+            append(&mut session.journal, &history, events, &session.clock)?;
+        }
+        marker.end()?;
+        self.runner.report(if already_ours {
+            RunnerEvent::RunAlreadyAdopted(run)
+        } else {
+            RunnerEvent::RunAdopted { run, events: history.len(), journal: &origin }
+        });
+        Ok(was_paused || !is_complete)
+    }
+}
+
+/// Why a run is paused that may have gone further than its mirror knows.
+const PAUSE_REASON: &str = "adopted from a mirror that may lack the last steps: check the cluster for changes they made";
+
+/// The runs that were asked for.
+fn select_runs(options: &AdoptOptions, from: &ReplicaSource, mut found: Vec<Adoptable>) -> Result<Vec<Adoptable>, Failure> {
+    if found.is_empty() {
+        return Err(from.no_open_run());
+    }
+    let from = quote(&options.from);
+    let Some(text) = &options.run else { return Ok(found) };
+    let available = short_ids(&found.iter().map(|found| found.run).collect::<Vec<_>>());
+    found.retain(|found| matches_id(found.run, text));
+    match found.len() {
+        1 => Ok(found),
+        0 => {
+            let message = format!("mirror {from} has no open run {text}; its open runs: {}", available.join(", "));
+            Err(Failure::not_found(message, format!("windlass adopt --from {from}")))
+        }
+        _ => Err(Failure::usage(format!("{text} matches several runs: {}", available.join(", ")), "use one of these ids")),
+    }
+}
+
+fn states(found: &[Adoptable], runs: &[RunId]) -> impl Iterator<Item = OpenRun> {
+    found.iter().filter(|found| runs.contains(&found.run)).filter_map(|found| OpenRun::fold(&found.records))
+}
+
+/// What these runs do on this machine. Their inputs tell: a step that does not follow from its run's input does not replay.
+fn local_uses(found: &[Adoptable], runs: &[RunId]) -> Vec<String> {
+    states(found, runs).flat_map(|run| LocalUse::of(&run.workflow, &run.input).lines()).collect()
+}
+
+/// Appends events to a run's history.
+fn append(journal: &mut DiskJournal, history: &[Record], events: Vec<Event>, clock: &Arc<dyn Clock>) -> Result<(), Failure> {
+    let Some(last) = history.last() else { return Ok(()) };
+    let events = (last.seq + 1..).zip(events).map(|(seq, event)| NewEvent { run: last.run, seq, at: clock.now(), event });
+    Ok(journal.append(&events.collect::<Vec<_>>())?)
+}
+
+fn history(journal: &mut DiskJournal, run: RunId) -> Result<Vec<Record>, Failure> {
+    let mut history = Vec::new();
+    journal.replay(run, &mut |record| {
+        history.push(record);
+        ControlFlow::Continue(())
+    })?;
+    Ok(history)
+}
+
+fn import_refused(run: RunId, error: &ImportError) -> Failure {
+    let next = format!("`windlass history {run:#}` shows what this journal has; to adopt into an empty one, use --journal DIR");
+    Failure::new(Kind::Failed, error.to_string(), next)
+}

@@ -1,0 +1,93 @@
+//! Connecting to a cluster, and which runs belong to it.
+
+use std::sync::Arc;
+
+use windlass_cluster::{Cluster, ConnectError, Connection, PlainHttp, Settings};
+use windlass_engine::{OpenRun, RunId};
+use windlass_workflows::local::LocalUse;
+
+use crate::event::RunnerEvent;
+use crate::failure::Failure;
+use crate::journal::left_paused;
+use crate::ownership;
+use crate::runner::{Runner, RunnerFuture};
+
+/// How to reach one cluster. Each operation connects once, because a connection is fenced by one lease.
+#[derive(Clone)]
+pub struct ClusterAccess {
+    pub endpoint: ClusterEndpoint,
+    pub settings: Settings,
+    pub plain_http: PlainHttp,
+}
+
+#[derive(Clone)]
+pub enum ClusterEndpoint {
+    Kubeconfig(Connection),
+    /// An existing client, such as one for an API server in this process.
+    Client(kube::Client),
+}
+
+/// The folder beside the journal with what runs copied from their clusters.
+pub(crate) const COPIES: &str = "copies";
+
+impl Runner {
+    /// Connects without taking the lease, for reading.
+    pub fn connect<'a>(&'a self, access: &'a ClusterAccess) -> RunnerFuture<'a, Arc<Cluster>> {
+        Box::pin(async move {
+            let cluster = self.open_connection(access).await?.allowing(access.plain_http.clone());
+            // Without a place for a journal there is nothing of ours on any cluster.
+            if let Ok(dir) = self.journal_dir() {
+                if let Some(holder) = ownership::existing_holder(dir)? {
+                    cluster.introduce(holder);
+                }
+                cluster.keep_files_in(dir.join(COPIES));
+                cluster.remember_left_paused(left_paused(dir, cluster.id()));
+            }
+            Ok(Arc::new(cluster))
+        })
+    }
+
+    async fn open_connection(&self, access: &ClusterAccess) -> Result<Cluster, ConnectError> {
+        let settings = access.settings.clone();
+        match &access.endpoint {
+            ClusterEndpoint::Client(client) => Cluster::from_client(client.clone(), settings).await,
+            ClusterEndpoint::Kubeconfig(connection) => {
+                let cluster = Cluster::connect_with(connection, settings).await?;
+                if connection.is_unverified() {
+                    self.report(RunnerEvent::ServerUnverified);
+                }
+                Ok(cluster)
+            }
+        }
+    }
+
+    /// A run of another cluster is an error if the user named it, and is skipped otherwise.
+    pub(crate) fn belongs_to(
+        &self,
+        cluster: &Cluster,
+        run: RunId,
+        bound_to: Option<&str>,
+        is_named: bool,
+    ) -> Result<bool, Failure> {
+        let Some(bound_to) = bound_to else { return Ok(true) };
+        match cluster.check_identity(bound_to) {
+            Ok(()) => Ok(true),
+            Err(error) if is_named => Err(error.into()),
+            Err(_) => {
+                self.report(RunnerEvent::RunOnOtherCluster { run, bound_to, connected_to: cluster.id().as_str() });
+                Ok(false)
+            }
+        }
+    }
+
+    /// Only a warning: an open run may have no probe left, or be about to be cancelled.
+    pub(crate) fn warn_of_plain_http(&self, run: &OpenRun, cluster: &Cluster) {
+        if let Err(cause) = LocalUse::of(&run.workflow, &run.input).check_transport(cluster.plain_http()) {
+            self.report(RunnerEvent::ProbeNotAllowed { run: run.run, cause: &cause });
+        }
+    }
+}
+
+pub(crate) fn wrong_cluster(message: String) -> Failure {
+    Failure::usage(message, "choose the run's cluster with --context or --kubeconfig")
+}

@@ -1,0 +1,87 @@
+//! What the runner reports while it works. The progress of runs comes from the worker's handle.
+
+use std::path::Path;
+
+use windlass_engine::journal::RecoveryNote;
+use windlass_engine::mirror::Adoptable;
+use windlass_engine::{OpenRun, RunId, Timestamp};
+
+use crate::failure::Failure;
+
+/// Something that the user should know, and that does not end the operation.
+#[derive(Clone, Copy, Debug)]
+pub enum RunnerEvent<'a> {
+    JournalReadableByOthers {
+        dir: &'a Path,
+    },
+    /// The journal can be read, but writing to it will be refused.
+    JournalNotPrivate {
+        path: &'a Path,
+        error: &'a std::io::Error,
+    },
+    JournalRecovered(&'a RecoveryNote),
+
+    /// The kubeconfig skips TLS verification or uses plain HTTP.
+    ServerUnverified,
+    /// Connecting failed, and the journal has this open run.
+    OpenRunUnreachable {
+        run: &'a OpenRun,
+        title: &'a str,
+    },
+    /// The runner keeps retrying. `hosts` describes the rebooting hosts, if they can be probed.
+    ApiUnavailable {
+        cause: &'a str,
+        rebooting: usize,
+        hosts: Option<&'a str>,
+        until: Timestamp,
+    },
+
+    /// Why acquiring the lease takes time.
+    LeaseProgress(&'a str),
+    /// The result of the last write is unknown, so the lease is left to expire.
+    LeaseKept,
+    LeaseNotReleased {
+        cause: &'a str,
+    },
+
+    ReplicaUnavailable {
+        replica: &'a str,
+        cause: &'a str,
+        required: bool,
+    },
+    /// The journal was closed before the replica had its last records.
+    ReplicaIncomplete {
+        replica: &'a str,
+    },
+
+    /// A run is paused, or continues in another journal.
+    RunSkipped(&'a Failure),
+    RunOnOtherCluster {
+        run: RunId,
+        bound_to: &'a str,
+        connected_to: &'a str,
+    },
+    RunStaysParked(RunId),
+    /// The run's next probe would send credentials over plain HTTP, and will park it.
+    ProbeNotAllowed {
+        run: RunId,
+        cause: &'a str,
+    },
+
+    RunFound {
+        replica: &'a str,
+        found: &'a Adoptable,
+        now: Timestamp,
+    },
+    /// Another journal adopted the run after the replica was written.
+    ReplicaSuperseded {
+        run: RunId,
+        journal: &'a str,
+    },
+    RunAdopted {
+        run: RunId,
+        events: usize,
+        journal: &'a str,
+    },
+    RunAlreadyAdopted(RunId),
+}

@@ -1,0 +1,70 @@
+//! Plans, starts, resumes and adopts the runs of a journal. Every front end goes through this
+//! crate, so all of them make the same checks in the same order.
+//!
+//! ```no_run
+//! use windlass_runner::{ClusterAccess, Failure, GatePolicy, ResumeOptions, Resumed, Runner};
+//!
+//! async fn resume_all(access: &ClusterAccess) -> Result<(), Failure> {
+//!     let runner = Runner::new(Some("journal".into()), |event| eprintln!("{event:?}"));
+//!     if let Resumed::Ready(session) = runner.resume(access, &ResumeOptions::default()).await? {
+//!         let worker = session.drive(GatePolicy::Stop)?;
+//!         // `worker.handle()` watches the runs, sends them requests, and stops the worker.
+//!         let runs = worker.finish().await?;
+//!         println!("drove {} runs", runs.len());
+//!     }
+//!     Ok(())
+//! }
+//! ```
+//!
+//! | To | Call |
+//! |---|---|
+//! | plan or check a workflow | [`Runner::planner`] |
+//! | start a run | [`Runner::starter`], show the plan, then [`Starter::start`] |
+//! | rehearse it | [`Runner::rehearsal_starter`], then the same |
+//! | continue open runs | [`Runner::resume`] |
+//! | take over the runs of a lost machine | [`Runner::adopt`] |
+//! | approve, pause, cancel, retry | [`Runner::send`] |
+//! | read runs, also beside a worker | [`JournalView`] |
+//!
+//! Starting, resuming and adopting all lead to a [`Session`]. It takes the journal's lock, the
+//! cluster's lease and the replica, in that order. [`ActiveWorker::finish`] releases them.
+//!
+//! This crate never prints or prompts. It reports [`RunnerEvent`]s, asks a [`LocalUseApprover`],
+//! and fails with a [`Failure`] that says what to do next.
+
+mod adopt;
+mod connect;
+mod event;
+mod failure;
+mod identity;
+mod import;
+mod journal;
+pub mod local_time;
+mod ownership;
+mod plan;
+mod reconnect;
+mod replica;
+mod request;
+mod resume;
+pub mod roles;
+mod runner;
+mod session;
+mod start;
+mod worker;
+
+pub use adopt::{AdoptOptions, Adopted, LocalUseApprover};
+pub use connect::{ClusterAccess, ClusterEndpoint};
+pub use event::RunnerEvent;
+pub use failure::{Failure, Kind};
+pub use identity::current_user;
+pub use journal::{
+    JournalView, LATEST, PLAN_SIGNAL, ReadRun, ReadRuns, find_worker, is_interrupted, no_such_run, plan_in, short_ids,
+};
+pub use plan::{BlockingRun, Planner, PreparedRun, WorkflowInput, refuse_missing_programs};
+pub use replica::{IN_CLUSTER, ReplicaOptions, ReplicaStatus, has_replica};
+pub use request::{Delivery, offline_registry, user_request};
+pub use resume::{ResumeOptions, Resumed};
+pub use runner::{Runner, RunnerFuture};
+pub use session::Session;
+pub use start::{StartOptions, Starter};
+pub use worker::{ActiveWorker, GatePolicy};

@@ -1,0 +1,13 @@
+//! From a workflow's input to its plan. Nothing here changes a cluster.
+
+mod input;
+mod open_run;
+mod planner;
+mod preflight;
+mod prepared;
+mod survey;
+
+pub use input::{WorkflowInput, refuse_missing_programs};
+pub use open_run::BlockingRun;
+pub use planner::Planner;
+pub use prepared::PreparedRun;

@@ -1,0 +1,156 @@
+//! From an input to a plan: the cluster is read, every fact resolved, nothing changed.
+
+use std::sync::Arc;
+
+use windlass_activities::ovn::check::CentralReport;
+use windlass_activities::update::estimate::{Estimates, ReadEstimates};
+use windlass_activities::update::inventory::{Inventory, ReadInventory};
+use windlass_activities::update::target::check_address;
+use windlass_cluster::{Cluster, cluster_name};
+use windlass_engine::foresee::Unforeseeable;
+use windlass_engine::{ActivityError, Clock, Registry, Timestamp};
+use windlass_workflows::foresight::draft;
+use windlass_workflows::outline::{Outline, outline};
+use windlass_workflows::planning::{Findings, plan};
+
+use super::input::WorkflowInput;
+use super::open_run::BlockingRun;
+use super::prepared::PreparedRun;
+use super::survey::{Survey, draft_failure};
+use crate::connect::ClusterAccess;
+use crate::failure::{Failure, Kind};
+use crate::roles;
+use crate::runner::{Runner, RunnerFuture};
+
+/// Plans and checks workflows on one cluster.
+pub struct Planner {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) clock: Arc<dyn Clock>,
+}
+
+impl Runner {
+    /// Connects for planning. Also returns the open run that would keep a plan from starting.
+    pub fn planner<'a>(&'a self, access: &'a ClusterAccess) -> RunnerFuture<'a, (Planner, Option<BlockingRun>)> {
+        Box::pin(async move {
+            let (cluster, blocking) = self.connect_and_find_open_run(access).await?;
+            Ok((Planner { cluster, clock: access.settings.clock.clone() }, blocking))
+        })
+    }
+}
+
+impl Planner {
+    pub fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    pub fn now(&self) -> Timestamp {
+        self.clock.now()
+    }
+
+    /// Reads the cluster and resolves every fact; changes nothing.
+    /// With `detect_layered`, the layered products found on the cluster replace those of the input.
+    pub fn plan(&self, mut input: WorkflowInput, detect_layered: bool) -> RunnerFuture<'_, PreparedRun> {
+        Box::pin(async move {
+            let Self { cluster, clock } = self;
+            if input.terms().is_some() {
+                cluster.check_openshift()?;
+            }
+            refuse_bad_upstream(&input)?;
+            if let Some(calendar) = input.calendar() {
+                // Said at once instead of once for each step that would never begin.
+                calendar
+                    .first_from(clock.now())
+                    .map_err(|e| Failure::with_advice(Kind::Usage, &e.to_string(), "correct the windows"))?;
+            }
+            if input.terms().is_none() {
+                return self.replan(input).await;
+            }
+            let survey = Survey { cluster, clock };
+            let estimates = survey.read(ReadEstimates {}).await?;
+            let inventory = survey.read(ReadInventory {}).await?;
+            let layered = detect_layered.then(|| inventory.layered.clone());
+            input.settle(clock.now(), estimates, layered);
+            input.take_over(cluster.left_paused());
+            Box::pin(plan_for(input, &inventory, cluster, clock)).await
+        })
+    }
+
+    /// Makes the plan of an input whose terms are settled.
+    pub fn replan(&self, input: WorkflowInput) -> RunnerFuture<'_, PreparedRun> {
+        Box::pin(async move {
+            let Self { cluster, clock } = self;
+            let inventory = match input.terms() {
+                Some(_) => Survey { cluster, clock }.read(ReadInventory {}).await?,
+                None => Inventory::default(),
+            };
+            Box::pin(plan_for(input, &inventory, cluster, clock)).await
+        })
+    }
+}
+
+async fn plan_for(
+    input: WorkflowInput,
+    inventory: &Inventory,
+    cluster: &Arc<Cluster>,
+    clock: &Arc<dyn Clock>,
+) -> Result<PreparedRun, Failure> {
+    let asked = input.unpinned();
+    let workflow = asked.workflow();
+    let estimates = match asked.terms() {
+        Some(terms) => terms.estimates.clone().unwrap_or_default(),
+        // A migration of the network takes as long as the machines need to reboot.
+        None if cluster.check_openshift().is_ok() => Survey { cluster, clock }.read(ReadEstimates {}).await?,
+        None => Estimates::default(),
+    };
+    let draft = draft(cluster, clock, workflow, &asked.json()?, &estimates).await;
+    let draft = draft.map_err(|error| upstream_failure(&asked, &error).unwrap_or_else(|| draft_failure(error)))?;
+    let input = asked.clone().pinned(&draft.foresight).json()?;
+    let registry = windlass_workflows::register(Registry::new(), cluster);
+    let id = cluster.id().to_string();
+    let found = Findings {
+        workflow,
+        cluster: &id,
+        input: &input,
+        draft: &draft,
+        inventory,
+        estimates: &estimates,
+        calendar: asked.calendar(),
+        notes: asked
+            .local_use()?
+            .check_transport(cluster.plain_http())
+            .err()
+            .map(|why| format!("probes: {why}"))
+            .into_iter()
+            .collect(),
+        registry: &registry,
+    };
+    let mut plan = plan(&found);
+    if let Some(role) = asked.extra_role() {
+        let kube_ovn = draft.central.as_ref().map(CentralReport::namespace).unwrap_or_default();
+        match roles::missing(cluster, workflow, role, &kube_ovn).await {
+            Ok(blocker) => plan.blockers.extend(blocker),
+            Err(error) => plan.warnings.push(format!("permissions: not checked: {error}")),
+        }
+        plan.digest = plan.digest_of_content();
+    }
+    let outline = Outline { cluster_name: cluster_name(cluster).await, ..outline(&found, &plan) };
+    Ok(PreparedRun { plan, outline, input, revision: registry.revision(workflow).unwrap_or(1) })
+}
+
+/// An address that the cluster would refuse only once the run has started.
+pub(super) fn refuse_bad_upstream(input: &WorkflowInput) -> Result<(), Failure> {
+    let url = input.terms().and_then(|terms| terms.upstream.as_deref());
+    url.map_or(Ok(()), check_address)
+        .map_err(|error| Failure::with_advice(Kind::Usage, &error.message, "write it as in: --upstream https://HOST/PATH"))
+}
+
+/// The update service that a person named does not answer: another channel on the cluster would not help.
+fn upstream_failure(input: &WorkflowInput, error: &Unforeseeable<ActivityError>) -> Option<Failure> {
+    let named = input.terms()?.upstream.as_ref()?;
+    let Unforeseeable::Oracle(error) = error else { return None };
+    let unread = ["no-graph", "no-list"].contains(&error.code.as_str());
+    let message = error.message.split("; ").next().unwrap_or_default();
+    unread.then(|| {
+        Failure::usage(message, format!("check --upstream {named}, or leave it out to use the cluster's own update service"))
+    })
+}

@@ -1,0 +1,65 @@
+//! A plan that is ready to be approved.
+
+use windlass_engine::Json;
+use windlass_workflows::Plan;
+use windlass_workflows::outline::Outline;
+
+use crate::failure::{Failure, Kind};
+
+/// A plan, and the input of the run that carries it out.
+pub struct PreparedRun {
+    pub plan: Plan,
+    pub outline: Outline,
+    pub input: Json,
+    pub revision: u32,
+}
+
+impl PreparedRun {
+    /// Stops when something on the cluster blocks the run, and names it.
+    pub fn refuse_blocked(&self) -> Result<(), Failure> {
+        match self.plan.blockers.as_slice() {
+            [] => Ok(()),
+            blockers => {
+                let message = format!("{} can't start on this cluster: {}", self.plan.workflow, join_blockers(blockers));
+                Err(Failure::new(Kind::Failed, message, RESOLVE))
+            }
+        }
+    }
+
+    /// The same after the plan was printed, which names what blocks.
+    pub fn refuse_blocked_as_printed(&self) -> Result<(), Failure> {
+        let workflow = &self.plan.workflow;
+        let message = match self.plan.blockers.len() {
+            0 => return Ok(()),
+            1 => format!("{workflow} can't start on this cluster: 1 blocker, printed above"),
+            blockers => format!("{workflow} can't start on this cluster: {blockers} blockers, printed above"),
+        };
+        let is_left = self.plan.warnings.iter().any(|warning| warning.starts_with("lock: "));
+        let next = if is_left { LEFT_BEHIND } else { RESOLVE };
+        Err(Failure::new(Kind::Failed, message, next))
+    }
+
+    /// The gates that are approved in advance.
+    pub fn approvals(&self, yes: bool, named: &[String]) -> Result<Vec<String>, Failure> {
+        let gates = self.plan.gates();
+        if let Some(unknown) = named.iter().find(|name| !gates.contains(name)) {
+            let next =
+                if gates.is_empty() { "leave --approve out".to_owned() } else { format!("its gates are: {}", gates.join(", ")) };
+            return Err(Failure::usage(format!("the plan has no gate {unknown}"), next));
+        }
+        Ok(if yes { gates } else { named.to_vec() })
+    }
+}
+
+/// What blocks, in one line as long as it needs no more.
+fn join_blockers(blockers: &[String]) -> String {
+    let between = if blockers.iter().any(|blocker| blocker.contains('\n')) { "\n" } else { " | " };
+    blockers.join(between)
+}
+
+/// What to do about a plan with blockers.
+const RESOLVE: &str = "resolve the blockers, then plan again";
+
+/// The same where another worker left the cluster in the middle of something.
+const LEFT_BEHIND: &str = "another windlass may have left its run unfinished: `windlass resume` on its machine, or `windlass adopt` here; \
+                           else resolve the blockers, then plan again";

@@ -1,0 +1,63 @@
+//! Reading a cluster outside of any run.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use windlass_cluster::Cluster;
+use windlass_engine::foresee::Unforeseeable;
+use windlass_engine::{Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, RunId};
+
+use crate::failure::{Failure, Kind};
+
+/// How often a read is tried before the plan is given up: an API server that restarts is back within half a minute.
+const READ_ATTEMPTS: u32 = 7;
+
+/// A server may ask for a delay, but nobody waits for a plan for long.
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(10);
+
+/// Reads the cluster with the activities that the run itself will use, outside of any run.
+pub(super) struct Survey<'a> {
+    pub(super) cluster: &'a Arc<Cluster>,
+    pub(super) clock: &'a Arc<dyn Clock>,
+}
+
+impl Survey<'_> {
+    pub(super) async fn read<A: Activity<World = Cluster>>(&self, activity: A) -> Result<A::Output, Failure> {
+        let attempt = Attempt { run: RunId::from_bytes([0; 16]), command: CommandId(0), number: 1 };
+        let quiet = Arc::new(|_: String| {});
+        let cx = ActivityContext::new(self.cluster.clone(), attempt, self.clock.clone(), quiet);
+        for attempt in 1..READ_ATTEMPTS {
+            match activity.clone().run(cx.clone()).await {
+                Err(error) if error.kind == FailureKind::Transient && error.code != "unauthorized" => {
+                    let retry_after = Duration::from_secs(error.retry_after_seconds.unwrap_or(0));
+                    cx.sleep(retry_after.clamp(Duration::from_secs(1), MAX_RETRY_AFTER) * attempt).await;
+                }
+                outcome => return outcome.map_err(|error| survey_failure(&error)),
+            }
+        }
+        activity.run(cx).await.map_err(|error| survey_failure(&error))
+    }
+}
+
+pub(super) fn draft_failure(error: Unforeseeable<ActivityError>) -> Failure {
+    match error {
+        Unforeseeable::Oracle(error) => survey_failure(&error),
+        other @ (Unforeseeable::Broken(_) | Unforeseeable::Signal(_) | Unforeseeable::Endless(_)) => {
+            Failure::new(Kind::Failed, format!("can't make a plan: {other}"), "this is a bug in windlass, please report it")
+        }
+    }
+}
+
+fn survey_failure(error: &ActivityError) -> Failure {
+    let other = ["forbidden", "unreadable", "not-found", "refused"];
+    let kind = match error.kind {
+        // What was asked for can't be had on this cluster.
+        FailureKind::Permanent if !other.contains(&error.code.as_str()) => Kind::Usage,
+        FailureKind::Permanent | FailureKind::Transient | FailureKind::Unknown => Kind::Failed,
+    };
+    let otherwise = match error.code.as_str() {
+        "forbidden" => "`windlass rbac WORKFLOW` prints the permissions to ask for",
+        _ => "fix this, then retry; nothing was changed",
+    };
+    Failure::with_advice(kind, &error.message, otherwise)
+}

@@ -1,0 +1,13 @@
+//! The journal's replica, in a directory or in the cluster. Options and messages call it a mirror.
+
+mod attached;
+mod configure;
+mod options;
+mod saved;
+mod source;
+mod status;
+
+pub(crate) use attached::{AttachedReplica, attach, needs_lease};
+pub use options::{IN_CLUSTER, ReplicaOptions};
+pub(crate) use source::ReplicaSource;
+pub use status::{ReplicaStatus, has_replica};

@@ -1,0 +1,35 @@
+//! How far the replica lags behind the journal.
+
+use std::path::Path;
+
+use windlass_engine::Timestamp;
+use windlass_engine::mirror::MirrorState;
+
+use super::options::IN_CLUSTER;
+use super::saved::SavedReplica;
+use crate::failure::Failure;
+use crate::journal::JournalView;
+
+/// The mirror of a run, and what the journal has that it lacks.
+pub struct ReplicaStatus {
+    pub target: String,
+    pub required: bool,
+    pub state: MirrorState,
+    pub behind: u64,
+    pub since: Option<Timestamp>,
+}
+
+impl ReplicaStatus {
+    /// Compares what the mirror was last seen to have with what the journal has, as far as it is of the mirror's concern.
+    pub fn read(journal: &JournalView, run_of: Option<&str>) -> Result<Option<Self>, Failure> {
+        let Some(remembered) = SavedReplica::current(&journal.dir)? else { return Ok(None) };
+        let state = remembered.last_known(run_of).state;
+        let (behind, since) = journal.records_after(state.held_to, run_of.filter(|_| remembered.target == IN_CLUSTER));
+        let SavedReplica { target, required, .. } = remembered;
+        Ok(Some(Self { target, required, state, behind, since }))
+    }
+}
+
+pub fn has_replica(journal_dir: &Path) -> bool {
+    SavedReplica::current(journal_dir).is_ok_and(|saved| saved.is_some())
+}

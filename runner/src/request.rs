@@ -1,0 +1,100 @@
+//! Telling something to a run: through the worker that holds the journal, or with the lock in hand when there is none.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use windlass_cluster::Cluster;
+use windlass_engine::control::{Refusal, Request, What, record_offline_with};
+use windlass_engine::journal::{Journal, JournalError};
+use windlass_engine::remote::{Remote, RemoteError};
+use windlass_engine::secrets::{scrub, scrub_json};
+use windlass_engine::{Clock, Registry, RunId};
+
+use crate::failure::{Failure, Kind};
+use crate::identity::current_user;
+use crate::journal::open_for_writing;
+use crate::runner::{Runner, RunnerFuture};
+
+/// Who took the request.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Delivery {
+    /// The worker that drives the run; it acts at once.
+    Worker,
+    /// No worker drives the run; the next one acts on it.
+    Offline,
+}
+
+/// A request by the person at the keyboard, without secrets that they pasted along with their words.
+pub fn user_request(run: RunId, reason: Option<String>, mut what: What) -> Request {
+    if let What::Note { text } | What::MarkDone { evidence: text, .. } = &mut what {
+        *text = scrub(text).into_owned();
+    }
+    if let What::Signal { payload: json, .. } | What::MarkDone { output: Some(json), .. } = &mut what {
+        *json = scrub_json(json.clone());
+    }
+    Request { run, by: current_user(), reason: reason.map(|reason| scrub(&reason).into_owned()), what }
+}
+
+/// A worker that has the lock but does not listen yet is given so many moments.
+const CONNECT_ATTEMPTS: u32 = 20;
+const CONNECT_INTERVAL: Duration = Duration::from_millis(100);
+
+impl Runner {
+    /// Sends a request to the journal's worker, or records it if none runs. Returns once it is durable.
+    pub fn send<'a>(&'a self, request: Request, clock: &'a Arc<dyn Clock>) -> RunnerFuture<'a, Delivery> {
+        Box::pin(async move { deliver(self.journal_dir()?, clock, request).await })
+    }
+}
+
+async fn deliver(dir: &Path, clock: &Arc<dyn Clock>, request: Request) -> Result<Delivery, Failure> {
+    for _ in 0..CONNECT_ATTEMPTS {
+        if let Some(delivery) = send_to_worker(dir, &request).await? {
+            return Ok(delivery);
+        }
+        match open_for_writing(dir, clock) {
+            Ok(mut journal) => {
+                let registry = offline_registry();
+                let answer = record_offline_with(&mut journal, &registry, &request, clock.now())?;
+                Box::new(journal).close()?;
+                answer?;
+                return Ok(Delivery::Offline);
+            }
+            Err(JournalError::Locked { .. }) => tokio::time::sleep(CONNECT_INTERVAL).await,
+            Err(error) => return Err(error.into()),
+        }
+    }
+    open_for_writing(dir, clock).map_or_else(|error| Err(error.into()), |_| Err(no_answer()))
+}
+
+async fn send_to_worker(dir: &Path, request: &Request) -> Result<Option<Delivery>, Failure> {
+    let mut remote = match Remote::connect(dir).await {
+        Ok(remote) => remote,
+        Err(RemoteError::NoWorker) => return Ok(None),
+        Err(error) => return Err(error.into()),
+    };
+    match remote.tell(request.clone()).await {
+        // The command has seen the run in the journal, so it is there.
+        Ok(Err(Refusal::NoSuchRun { run })) => Err(Failure::new(
+            Kind::Busy,
+            format!("the worker on this journal does not drive run {run:#}"),
+            "stop that worker (`windlass list` names it), then retry",
+        )),
+        Ok(answer) => {
+            answer?;
+            Ok(Some(Delivery::Worker))
+        }
+        // It went in this very moment.
+        Err(RemoteError::NoWorker) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn no_answer() -> Failure {
+    Failure::new(Kind::Busy, "the worker on this journal has just stopped", "retry")
+}
+
+/// What this binary knows of workflows and activities, without a cluster to drive them on.
+pub fn offline_registry() -> Registry {
+    windlass_workflows::register(Registry::new(), &Arc::new(Cluster::absent()))
+}

@@ -1,0 +1,67 @@
+//! The runner without a command line, as a server would use it.
+
+use serde_json::json;
+use windlass_cluster::{PlainHttp, Settings};
+use windlass_engine::view::RunStatus;
+use windlass_engine::{Event, Json, Update};
+use windlass_runner::{
+    ActiveWorker, ClusterAccess, ClusterEndpoint, GatePolicy, Kind, ResumeOptions, Resumed, Runner, Session, StartOptions,
+    WorkflowInput,
+};
+use windlass_sim::check::Baseline;
+use windlass_sim::{ClusterShape, Scenario};
+use windlass_tests::Stage;
+
+#[tokio::test(start_paused = true)]
+async fn an_interrupted_run_resumes_and_completes() {
+    let cluster = Stage::new("eus-update", ClusterShape::default(), Scenario::calm());
+    let baseline = Baseline::of(&cluster.sim);
+    let access = ClusterAccess {
+        endpoint: ClusterEndpoint::Client(kube::Client::new(cluster.sim.service(), "default")),
+        settings: Settings::simulated(cluster.clock().clone()),
+        plain_http: PlainHttp::default(),
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let runner = Runner::new(Some(dir.path().join("journal")), |_| {});
+
+    let worker = start_update(&runner, &access).await.drive(GatePolicy::Stop).unwrap();
+    stop_at_first_change(&worker).await;
+    let interrupted = worker.finish().await.unwrap().remove(0);
+    assert!(interrupted.ended.is_none() && !interrupted.held.is_empty());
+
+    let refusal = runner.starter(&access).await.err().expect("the open run blocks a new one");
+    assert_eq!(refusal.kind, Kind::NeedsPerson, "{refusal}");
+
+    let options = ResumeOptions::default();
+    let Resumed::Ready(session) = runner.resume(&access, &options).await.unwrap() else {
+        panic!("the run should be ready to continue");
+    };
+    let resumed = session.drive(GatePolicy::Stop).unwrap().finish().await.unwrap().remove(0);
+    assert_eq!(resumed.run, interrupted.run);
+    assert_eq!(RunStatus::of(&resumed), RunStatus::Completed, "{resumed:?}");
+    let violations = baseline.check_update(&cluster.sim, &["4.17.11", "4.18.5"]);
+    assert!(violations.is_empty(), "{violations:?}");
+
+    let again = runner.resume(&access, &options).await.unwrap();
+    assert!(matches!(again, Resumed::NothingOpen { unreverted: None }));
+}
+
+async fn start_update(runner: &Runner, access: &ClusterAccess) -> Session {
+    let input = Json::of(&json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14})).expect("it is JSON");
+    let input = WorkflowInput::read("eus-update", &input).expect("the input is valid");
+    let starter = runner.starter(access).await.expect("the cluster is free");
+    let prepared = starter.planner().plan(input, true).await.expect("the update can be planned");
+    let options = StartOptions { approvals: prepared.plan.gates(), ..StartOptions::default() };
+    let (_, session) = starter.start(&prepared, options).await.expect("the run starts");
+    session
+}
+
+async fn stop_at_first_change(worker: &ActiveWorker) {
+    let mut updates = worker.handle().watch();
+    while let Ok(update) = updates.recv().await {
+        if matches!(update, Update::Recorded(record) if matches!(record.event, Event::ChangeHeld { .. })) {
+            break;
+        }
+    }
+    worker.handle().stop();
+}

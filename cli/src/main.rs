@@ -1,33 +1,18 @@
 //! The `windlass` command: one file per command in `commands/`, everything else serves them.
 
 mod app;
-mod archive_file;
-mod calendar_args;
+mod args;
 mod clock;
 mod commands;
-mod completion;
-mod config;
-mod drive;
+mod entry;
 mod exit;
-mod help;
+mod files;
 mod live;
-mod local_consent;
-mod notify;
-mod plan_file;
-mod printable;
+mod output;
 mod procedure;
-mod progress;
 mod render;
-mod replica_args;
 mod simulation;
-mod since;
 mod steer;
-mod target;
-mod terminal;
-mod text_file;
-mod ui;
-mod usage;
-mod words;
 
 use std::process::ExitCode;
 
@@ -36,5 +21,5 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    app::main()
+    entry::main()
 }

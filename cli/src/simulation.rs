@@ -20,8 +20,8 @@ use windlass_sim::shape::{NetworkPlugin, PoolShape};
 use windlass_sim::snapshot::Snapshot;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
-use crate::ui::Ui;
-use crate::words::Lines as _;
+use crate::output::ui::Ui;
+use crate::output::words::Lines as _;
 
 /// The heading of the options that shape a simulated cluster.
 const CLUSTER: &str = "Simulated cluster";

@@ -4,10 +4,10 @@ use windlass_engine::RunId;
 use windlass_runner::{AdoptOptions, Adopted};
 
 use crate::app::App;
-use crate::drive::drive;
+use crate::args::local_consent::{ConsentPrompt, LocalConsent};
+use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
-use crate::local_consent::{ConsentPrompt, LocalConsent};
-use crate::replica_args::ReplicaArgs;
+use crate::live::drive::drive;
 
 /// Take over the open runs of a lost machine from the mirror of its journal, and continue them.
 ///

@@ -7,10 +7,10 @@ use windlass_engine::view::GateView;
 use windlass_runner::{Failure, JournalView, Kind, local_time, user_request};
 
 use crate::app::App;
+use crate::args::target::Target;
 use crate::exit::{Exit, Outcome};
-use crate::printable::quoted;
+use crate::output::printable::quoted;
 use crate::steer;
-use crate::target::Target;
 
 /// Approve an open gate. The run continues at once if a worker drives it.
 ///

@@ -5,9 +5,9 @@ use windlass_runner::{Failure, Kind, offline_registry};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
+use crate::output::ui::Format;
+use crate::output::words;
 use crate::render::check::{Verdict, table};
-use crate::ui::Format;
-use crate::words;
 
 /// Check whether this version of windlass can continue the open runs. Changes nothing, takes no lock.
 ///

@@ -4,7 +4,7 @@ use clap::builder::PossibleValuesParser;
 use windlass_runner::Failure;
 
 use crate::app::App;
-use crate::completion;
+use crate::args::completion;
 use crate::exit::{Exit, Outcome};
 
 /// Print the script that makes a shell complete commands, options, runs, gates, steps and contexts.

@@ -9,10 +9,10 @@ use serde_json::{Map, json};
 use windlass_runner::Failure;
 
 use crate::app::App;
-use crate::config::{Config, SETTINGS, template};
+use crate::args::config::{Config, SETTINGS, template};
 use crate::exit::{Exit, Outcome};
+use crate::output::ui::Format;
 use crate::render::columns::columns;
-use crate::ui::Format;
 
 /// Show the config file and what it sets. It holds defaults for options; options on the command line win.
 #[derive(clap::Args)]

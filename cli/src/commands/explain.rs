@@ -6,8 +6,8 @@ use windlass_runner::LATEST;
 use crate::app::App;
 use crate::commands::status::Found;
 use crate::exit::Outcome;
+use crate::output::ui::Format;
 use crate::render::explain::explain;
-use crate::ui::Format;
 
 /// Explain why a run is stuck, and what you can do about it.
 #[derive(clap::Args)]

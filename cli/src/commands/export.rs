@@ -12,9 +12,10 @@ use windlass_runner::{Failure, JournalView, Kind, no_such_run};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::plan_file::SigningKey;
-use crate::ui::Ui;
-use crate::{text_file, words};
+use crate::files::plan_file::SigningKey;
+use crate::files::text_file;
+use crate::output::ui::Ui;
+use crate::output::words;
 
 /// Export a run's history to a signed file that anyone can verify: JSON lines, signed with this journal's key.
 ///

@@ -11,12 +11,12 @@ use windlass_engine::{Record, Timestamp};
 use windlass_runner::{Failure, JournalView, LATEST, no_such_run};
 
 use crate::app::App;
-use crate::archive_file::{self, Trust};
+use crate::args::since;
 use crate::exit::{Exit, Outcome};
+use crate::files::archive_file::{self, Trust};
+use crate::output::ui::{Format, Ui};
 use crate::render::history::Flattener;
 use crate::render::logbook::{Entry, Logbook};
-use crate::since;
-use crate::ui::{Format, Ui};
 
 /// Show what happened in a run: one line per event, or with `-o json` one object per line.
 #[derive(clap::Args)]

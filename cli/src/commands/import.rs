@@ -6,9 +6,9 @@ use windlass_engine::archive::Archive;
 use windlass_runner::Failure;
 
 use crate::app::App;
-use crate::archive_file::{self, Trust};
 use crate::exit::{Exit, Outcome};
-use crate::words;
+use crate::files::archive_file::{self, Trust};
+use crate::output::words;
 
 /// Import the exported history of a finished run. It must be complete, unredacted and signed with a known key.
 #[derive(clap::Args)]

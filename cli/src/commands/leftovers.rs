@@ -6,8 +6,8 @@ use windlass_runner::JournalView;
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
+use crate::output::ui::Format;
 use crate::render::leftovers::{Leftover, text};
-use crate::ui::Format;
 
 /// List temporary changes that have not been reverted: those of open runs, and those that ended runs left behind.
 #[derive(clap::Args)]

@@ -10,9 +10,9 @@ use windlass_runner::{JournalView, ReadRuns, is_interrupted};
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::live::Screen;
-use crate::printable::visible;
+use crate::output::printable::visible;
+use crate::output::ui::Format;
 use crate::render::list::{Item, table};
-use crate::ui::Format;
 
 /// List the runs, the newest last.
 #[derive(clap::Args)]

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use windlass_runner::Failure;
 
 use crate::app::App;
+use crate::args::help;
 use crate::exit::{Exit, Outcome};
-use crate::help;
 
 /// Write one man page for each command and workflow.
 #[derive(clap::Args)]

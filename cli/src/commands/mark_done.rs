@@ -5,9 +5,9 @@ use windlass_engine::control::What;
 use windlass_runner::Failure;
 
 use crate::app::App;
+use crate::args::target::Target;
 use crate::exit::Outcome;
 use crate::steer;
-use crate::target::Target;
 
 /// Record that a step was done by hand, with the evidence; the run continues with the next one.
 #[derive(clap::Args)]

@@ -4,9 +4,9 @@ use windlass_engine::control::What;
 use windlass_runner::Failure;
 
 use crate::app::App;
+use crate::args::target::Target;
 use crate::exit::Outcome;
 use crate::steer;
-use crate::target::Target;
 
 /// Add a note to the history of a run.
 #[derive(clap::Args)]

@@ -9,12 +9,13 @@ use windlass_workflows::PlanFile;
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::plan_file::{self, SigningKey};
+use crate::files::plan_file::{self, SigningKey};
+use crate::output::progress::Reading;
+use crate::output::ui::Format;
+use crate::output::words;
 use crate::procedure::Procedure;
-use crate::progress::Reading;
+use crate::render;
 use crate::render::plan::Layout;
-use crate::ui::Format;
-use crate::{render, words};
 
 /// Show what a workflow would do on this cluster, and how long it takes. Changes nothing.
 #[derive(clap::Args)]

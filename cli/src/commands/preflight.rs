@@ -5,10 +5,11 @@ use windlass_runner::{Failure, Kind};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
+use crate::output::progress::Reading;
+use crate::output::ui::Format;
+use crate::output::words;
 use crate::procedure::Procedure;
-use crate::progress::Reading;
-use crate::ui::Format;
-use crate::{render, words};
+use crate::render;
 
 /// Check whether a workflow can start on this cluster, and predict how each node drains. Changes nothing; exits with code 1 if a check fails.
 #[derive(clap::Args)]

@@ -11,8 +11,8 @@ use windlass_workflows::EUS_UPDATE;
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
+use crate::output::ui::Format;
 use crate::render::wrap::wrap;
-use crate::ui::Format;
 
 /// Print the minimum RBAC that a workflow needs, ready for `oc apply`.
 #[derive(clap::Args)]

@@ -12,14 +12,14 @@ use windlass_sim::{Sim, SimClock};
 use windlass_workflows::Plan;
 
 use crate::app::{App, new_runner};
-use crate::drive::{DriveOutcome, gate_policy, show};
 use crate::exit::{Exit, Outcome};
 use crate::live::Stage;
+use crate::live::drive::{DriveOutcome, gate_policy, show};
+use crate::output::ui::Format;
 use crate::procedure::Procedure;
 use crate::render::plan::{self, Layout};
 use crate::render::rehearsal::{Before, Rehearsal};
 use crate::simulation::{self, ShapeArgs, SimulatedTime, cloud_access};
-use crate::ui::Format;
 
 /// Run a workflow on a simulated cluster: the real workflow, engine and journal, in seconds.
 #[derive(clap::Args)]

@@ -5,11 +5,11 @@ use windlass_engine::control::What;
 use windlass_runner::local_time;
 
 use crate::app::App;
+use crate::args::target::Target;
 use crate::commands::approve::{confirms, only_gate};
 use crate::exit::{Exit, Outcome};
-use crate::printable::quoted;
+use crate::output::printable::quoted;
 use crate::steer;
-use crate::target::Target;
 
 /// Reject an open gate. The run reverts its temporary changes and ends.
 #[derive(clap::Args)]

@@ -7,8 +7,8 @@ use windlass_runner::{Failure, Kind, current_user};
 use crate::app::App;
 use crate::commands::verify;
 use crate::exit::{Exit, Outcome};
-use crate::ui::Format;
-use crate::words::{self, Lines as _};
+use crate::output::ui::Format;
+use crate::output::words::{self, Lines as _};
 
 /// Salvage the valid part of a damaged journal and set the rest aside. Asks before it changes anything.
 ///

@@ -9,10 +9,10 @@ use windlass_engine::{Event, Mismatch, Step, replay};
 use windlass_runner::{Failure, Kind, offline_registry};
 
 use crate::app::App;
-use crate::archive_file;
 use crate::exit::{Exit, Outcome};
-use crate::ui::Format;
-use crate::words::{self, Lines as _};
+use crate::files::archive_file;
+use crate::output::ui::Format;
+use crate::output::words::{self, Lines as _};
 
 /// Replay an exported history with this version of windlass, to see whether its workflow still matches and what comes next.
 ///

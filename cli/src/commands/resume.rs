@@ -3,10 +3,10 @@
 use windlass_runner::{ResumeOptions, Resumed};
 
 use crate::app::App;
-use crate::drive::{conclude, drive};
+use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
 use crate::live::Ending;
-use crate::replica_args::ReplicaArgs;
+use crate::live::drive::{conclude, drive};
 use crate::steer;
 
 /// Continue open runs from where they stopped: one, or all of this cluster.

@@ -3,9 +3,9 @@
 use windlass_engine::control::What;
 
 use crate::app::App;
+use crate::args::target::Target;
 use crate::exit::Outcome;
 use crate::steer;
-use crate::target::Target;
 
 /// Retry a step now: one that waits for its next attempt, that has used up its attempts, or whose outcome is unknown.
 ///

@@ -4,9 +4,10 @@ use windlass_engine::control::What;
 use windlass_runner::Failure;
 
 use crate::app::App;
+use crate::args::target::Target;
 use crate::exit::Outcome;
-use crate::target::Target;
-use crate::{steer, words};
+use crate::output::words;
+use crate::steer;
 
 /// Set the timeout of a step's attempts. It applies to the running attempt too, counted from its start.
 #[derive(clap::Args)]

@@ -12,8 +12,8 @@ use windlass_sim::{FrozenCluster, Server, SimClock};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
+use crate::output::words;
 use crate::simulation::{self, ShapeArgs};
-use crate::words;
 
 /// Serve a simulated cluster on loopback until it is interrupted.
 ///

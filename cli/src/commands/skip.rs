@@ -3,9 +3,9 @@
 use windlass_engine::control::What;
 
 use crate::app::App;
+use crate::args::target::Target;
 use crate::exit::Outcome;
 use crate::steer;
-use crate::target::Target;
 
 /// Mark a step as done without running it; the run continues with the next one.
 ///

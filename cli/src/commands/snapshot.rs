@@ -13,7 +13,7 @@ use windlass_sim::snapshot::{KINDS, Kept, Reach, Snapshot};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::ui::Format;
+use crate::output::ui::Format;
 
 /// Export the cluster's layout for rehearsals: windlass snapshot > cluster.yaml, then
 /// windlass rehearse --from cluster.yaml eus-update --to 4.18

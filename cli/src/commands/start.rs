@@ -6,16 +6,16 @@ use windlass_runner::{Failure, Kind, Planner, PreparedRun, StartOptions, Workflo
 use windlass_workflows::Plan;
 
 use crate::app::App;
-use crate::drive::drive;
+use crate::args::local_consent::LocalConsent;
+use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
-use crate::local_consent::LocalConsent;
-use crate::plan_file::{self, SigningKey};
+use crate::files::plan_file::{self, SigningKey};
+use crate::live::drive::drive;
+use crate::output::progress::Reading;
+use crate::output::words;
 use crate::procedure::{Begun, Procedure, typed};
-use crate::progress::Reading;
 use crate::render::essentials;
 use crate::render::plan::{self, Layout};
-use crate::replica_args::ReplicaArgs;
-use crate::words;
 
 /// Show the plan, ask, then start the run. Ctrl-C stops it; `windlass resume` continues. To see the plan alone: `windlass plan`
 #[derive(clap::Args)]
@@ -90,7 +90,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let (run, session) = starter.start(&prepared, options).await?;
     app.ui.talk(&format!("run {run:#}"));
     let driven = drive(app, session).await?;
-    if app.ui.format != crate::ui::Format::Table {
+    if app.ui.format != crate::output::ui::Format::Table {
         crate::commands::status::print(app, &run.to_string()).await?;
     }
     Ok(driven.conclude_one(app, run))

@@ -9,11 +9,11 @@ use windlass_runner::{Failure, LATEST, ReadRun, ReplicaStatus, is_interrupted, o
 use windlass_workflows::PlannedStep;
 
 use crate::app::App;
-use crate::drive;
 use crate::exit::{Exit, Outcome};
+use crate::live::drive;
+use crate::output::ui::Format;
 use crate::render::explain::explain;
-use crate::render::status::Standing;
-use crate::ui::Format;
+use crate::render::standing::Standing;
 
 /// Show where a run stands: what it is doing, what holds it up, its gates and its temporary changes.
 #[derive(clap::Args)]

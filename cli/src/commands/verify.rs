@@ -8,10 +8,10 @@ use windlass_engine::journal::{Damage, verify};
 use windlass_runner::{Failure, Kind};
 
 use crate::app::App;
-use crate::archive_file::{self, Trust};
 use crate::exit::{Exit, Outcome};
-use crate::ui::Format;
-use crate::words::{self, Lines as _};
+use crate::files::archive_file::{self, Trust};
+use crate::output::ui::Format;
+use crate::output::words::{self, Lines as _};
 
 /// Verify every record of the journal, or an exported history: checksums, order and hash chain.
 ///

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::ui::Format;
+use crate::output::ui::Format;
 
 pub(crate) fn run(app: &App) -> Outcome {
     let version = env!("CARGO_PKG_VERSION");

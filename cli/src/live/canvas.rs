@@ -2,9 +2,9 @@
 
 use console::Style;
 
-use crate::printable::visible;
+use crate::output::printable::visible;
+use crate::output::ui::Ui;
 use crate::render::wrap::fit;
-use crate::ui::Ui;
 
 /// A longer line is hard to read, and a duration at its end is far from what it belongs to.
 const READABLE: usize = 110;

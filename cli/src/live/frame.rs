@@ -9,9 +9,9 @@ use windlass_engine::{OpenRun, Timestamp};
 
 use crate::live::board::Board;
 use crate::live::canvas::Canvas;
+use crate::output::words;
 use crate::render::cause::{self, Outlook, Situation, rough};
 use crate::render::{logbook, rollout};
-use crate::words;
 
 /// The finished steps that are named.
 const DONE: usize = 2;

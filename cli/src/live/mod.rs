@@ -3,8 +3,10 @@
 mod asker;
 mod board;
 mod canvas;
+pub(crate) mod drive;
 mod feed;
 mod frame;
+pub(crate) mod notify;
 mod printed;
 mod remote;
 mod screen;

@@ -8,8 +8,8 @@ use windlass_runner::Failure;
 
 use crate::app::App;
 use crate::live::feed::{Feed, Teller};
+use crate::live::notify::Notifier;
 use crate::live::stage::{Ending, Stage};
-use crate::notify::Notifier;
 
 /// Shows a run until it needs nothing more from its worker, the worker stops, or the person leaves. Returns how the run then stands; nothing
 /// if the journal has no such run.
@@ -21,8 +21,9 @@ pub(crate) async fn watch_remote(app: &App, dir: &Path, run: RunId) -> Result<(E
     let watch = Remote::connect(dir).await?.watch().await?;
     // Asked for once the stream is open: a wait that has nothing new to report would stay blank.
     let progress = Remote::connect(dir).await?.progress().await?;
-    let mut stage =
-        Stage::new(&app.ui, dir, clock.clone(), Some(run)).with_progress(progress).notifying(Notifier::following(app));
+    let mut stage = Stage::new(&app.ui, dir, clock.clone(), Some(run))
+        .with_progress(progress)
+        .notifying(Notifier::following(&app.ui, &app.notify));
     let teller = Teller::Remote(app.runner.clone(), clock);
     let ending = stage.watch(Feed::Remote(watch), &teller, None).await?;
     stage.notified().await;

@@ -5,7 +5,7 @@ use std::io::Write;
 use console::Term;
 
 use crate::live::canvas::Canvas;
-use crate::ui::Ui;
+use crate::output::ui::Ui;
 
 /// The region and the lines that it has now.
 pub(crate) struct Screen {

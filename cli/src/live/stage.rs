@@ -16,14 +16,14 @@ use crate::live::asker::Asker;
 use crate::live::board::Board;
 use crate::live::feed::{Feed, Teller, stop};
 use crate::live::frame;
+use crate::live::notify::Notifier;
 use crate::live::printed::Printed;
 use crate::live::screen::Screen;
 use crate::live::signals::{Signals, Told};
-use crate::notify::Notifier;
+use crate::output::ui::Ui;
+use crate::output::words;
 use crate::render::cause::Outlook;
 use crate::render::logbook::Logbook;
-use crate::ui::Ui;
-use crate::words;
 
 /// Why the watching ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

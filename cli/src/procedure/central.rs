@@ -5,7 +5,7 @@ use windlass_cluster::NodeName;
 use windlass_runner::Failure;
 use windlass_workflows::ovn_central::{CentralTerms, OvnCentralAdd, OvnCentralRemove, OvnCentralReplace};
 
-use crate::calendar_args::CalendarArgs;
+use crate::args::calendar::CalendarArgs;
 
 /// What the change of one member is told.
 #[derive(clap::Args, Clone, Debug)]

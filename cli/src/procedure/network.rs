@@ -11,7 +11,7 @@ use windlass_workflows::kuryr_to_ovn::KuryrMigration;
 use windlass_workflows::network_migration::NetworkMigration;
 
 use super::central::is_login;
-use crate::calendar_args::CalendarArgs;
+use crate::args::calendar::CalendarArgs;
 
 /// The vendor's own variable for how long the operators may take to be well.
 const TIMEOUT: &str = "OVN_SDN_MIGRATION_TIMEOUT";

@@ -15,8 +15,9 @@ use windlass_engine::secrets::scrub;
 use windlass_runner::{Failure, Kind, current_user, refuse_missing_programs};
 use windlass_workflows::Terms;
 
-use crate::calendar_args::CalendarArgs;
-use crate::{text_file, words};
+use crate::args::calendar::CalendarArgs;
+use crate::files::text_file;
+use crate::output::words;
 
 /// The heading of these options.
 const TERMS: &str = "When and how";

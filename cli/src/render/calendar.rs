@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use windlass_activities::windows::{Blackout, Calendar, Placement, Window};
 use windlass_engine::Timestamp;
 
-use crate::words::{self, Lines as _};
+use crate::output::words::{self, Lines as _};
 
 /// What a calendar has ahead.
 #[derive(PartialEq, Debug)]

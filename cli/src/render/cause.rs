@@ -9,7 +9,7 @@ use windlass_engine::{Activity as _, Progress, Timestamp};
 use windlass_workflows::foresight::LATER;
 use windlass_workflows::{PlannedStep, WINDOW_SIGNAL};
 
-use crate::words;
+use crate::output::words;
 
 /// What is known of a run at one moment.
 #[derive(Clone, Copy)]

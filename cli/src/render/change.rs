@@ -2,7 +2,7 @@
 
 use windlass_engine::HeldChange;
 
-use crate::words;
+use crate::output::words;
 
 /// What is changed: `pool infra is paused`.
 pub(crate) fn what(change: &HeldChange) -> String {

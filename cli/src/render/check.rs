@@ -3,7 +3,7 @@
 use serde::Serialize;
 use windlass_engine::{Event, OpenCommand, OpenRun, Record, Registry, RunId, Scrutiny, replay_with};
 
-use crate::printable::visible;
+use crate::output::printable::visible;
 use crate::render::columns::columns;
 
 /// What this build would do with a run; a public contract.

@@ -1,6 +1,6 @@
 //! Rows of cells under one another.
 
-use crate::printable::visible;
+use crate::output::printable::visible;
 
 /// Each column as wide as its widest cell. On a terminal no line is longer than it is wide.
 pub(crate) fn columns<const N: usize>(rows: &[[String; N]], width: Option<usize>) -> String {

@@ -7,7 +7,7 @@ use windlass_engine::view::{RunView, StepKind, StepView};
 use windlass_workflows::{Plan, PlannedStep};
 
 use crate::live::foresees;
-use crate::words::{self, Lines as _};
+use crate::output::words::{self, Lines as _};
 
 /// A plan beside the run that carried it out.
 #[derive(Serialize)]

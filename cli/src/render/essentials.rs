@@ -6,8 +6,8 @@ use windlass_activities::windows::{Blackout, Calendar, Slot};
 use windlass_workflows::Plan;
 use windlass_workflows::outline::Outline;
 
-use crate::printable::{GUTTER, LONGEST};
-use crate::words::{self, Lines as _};
+use crate::output::printable::{GUTTER, LONGEST};
+use crate::output::words::{self, Lines as _};
 
 /// `eus-update of cluster harbour-k8l84 from 4.16.21 to 4.18.5`
 pub(crate) fn title(plan: &Plan, outline: &Outline) -> String {

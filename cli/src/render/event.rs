@@ -6,9 +6,9 @@ use windlass_engine::mirror::Adoptable;
 use windlass_engine::{OpenRun, Timestamp};
 use windlass_runner::{RunnerEvent, local_time};
 
+use crate::output::ui::Ui;
+use crate::output::words;
 use crate::render::list::{ago, step};
-use crate::ui::Ui;
-use crate::words;
 
 pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
     let is_warning = matches!(

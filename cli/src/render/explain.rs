@@ -5,14 +5,15 @@ use windlass_engine::view::{GateView, RunStatus, StepKind, StepState};
 use windlass_engine::{RunEnd, Timestamp};
 use windlass_runner::local_time;
 
+use crate::output::words::Lines as _;
 use crate::render::cause::rough;
 use crate::render::logbook::park_reason;
 use crate::render::result::way_on;
 use crate::render::schedule::Schedule;
-use crate::render::status::{Standing, decided};
+use crate::render::standing::Standing;
+use crate::render::status::decided;
 use crate::render::wrap::wrap;
 use crate::render::{change, options, parked};
-use crate::words::Lines as _;
 
 /// The answer: what holds the run up, what is known of it, and what can be done.
 pub(crate) struct Answer {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 use windlass_engine::{Event, Record, Timestamp};
 
-use crate::words;
+use crate::output::words;
 
 /// Turns records into objects, in order; knows which activity an attempt belongs to.
 #[derive(Default)]

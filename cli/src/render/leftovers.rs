@@ -5,8 +5,8 @@ use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunId};
 use windlass_runner::local_time;
 
+use crate::output::words::{self, Lines as _};
 use crate::render::change;
-use crate::words::{self, Lines as _};
 
 /// A temporary change that has not been reverted, for programs; a public contract.
 #[derive(Serialize)]

@@ -7,8 +7,8 @@ use windlass_engine::{OpenCommand, OpenRun, ParkReason, RunId, Timestamp};
 use windlass_runner::{is_interrupted, local_time, short_ids};
 use windlass_workflows::WINDOW_SIGNAL;
 
+use crate::output::words;
 use crate::render::columns::columns;
-use crate::words;
 
 /// A run for programs; a public contract.
 #[derive(Serialize)]

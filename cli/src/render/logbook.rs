@@ -12,12 +12,13 @@ use windlass_engine::{
 use windlass_runner::{local_time, plan_in};
 use windlass_workflows::{Override, WINDOW_SIGNAL};
 
-use crate::printable::Printable;
+use crate::output::printable::Printable;
+use crate::output::ui::Ui;
+use crate::output::words;
+use crate::procedure;
 use crate::render::change;
 use crate::render::result::result;
 use crate::render::wrap::wrap;
-use crate::ui::Ui;
-use crate::{procedure, words};
 
 /// Turns records into lines, in order. Remembers only what is open.
 pub(crate) struct Logbook {

@@ -22,5 +22,6 @@ pub(crate) mod replica;
 pub(crate) mod result;
 pub(crate) mod rollout;
 pub(crate) mod schedule;
+pub(crate) mod standing;
 pub(crate) mod status;
 pub(crate) mod wrap;

@@ -5,7 +5,7 @@ use windlass_engine::view::{StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Event, ParkReason};
 
 use crate::render::schedule::Schedule;
-use crate::render::status::Standing;
+use crate::render::standing::Standing;
 use crate::render::wrap::wrap;
 
 /// A command, and what it does where that needs saying.

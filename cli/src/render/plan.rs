@@ -9,9 +9,9 @@ use windlass_runner::local_time;
 use windlass_workflows::outline::Outline;
 use windlass_workflows::{PlacedStep, Plan, PlannedStep};
 
-use crate::printable::visible;
+use crate::output::printable::visible;
+use crate::output::words::{self, Lines as _};
 use crate::render::{calendar, essentials};
-use crate::words::{self, Lines as _};
 
 /// A longer summary pushes the class of every step off the screen.
 const SUMMARY_WIDTH: usize = 110;

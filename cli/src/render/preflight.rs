@@ -6,8 +6,8 @@ use windlass_activities::drain::PredictedDrain;
 use windlass_activities::preflight::{Check, CheckVerdict, PreflightReport};
 use windlass_runner::local_time;
 
-use crate::printable::{quoted, visible};
-use crate::words::{self, Lines as _};
+use crate::output::printable::{quoted, visible};
+use crate::output::words::{self, Lines as _};
 
 /// Where nothing says how wide the reader's screen is.
 const WIDTH: usize = 110;

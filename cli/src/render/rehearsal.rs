@@ -14,8 +14,8 @@ use windlass_sim::openstack::OpenStack;
 use windlass_sim::shape::NetworkPlugin;
 use windlass_workflows::{KURYR_TO_OVN, OVN_TO_SDN, Plan, SDN_TO_OVN};
 
+use crate::output::words::{self, Lines as _};
 use crate::render::comparison::Comparison;
-use crate::words::{self, Lines as _};
 
 /// How many nodes are named in a line.
 const NAMED: usize = 12;

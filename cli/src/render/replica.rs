@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use windlass_engine::Timestamp;
 use windlass_runner::ReplicaStatus;
 
-use crate::words;
+use crate::output::words;
 
 /// In one line, for people.
 pub(crate) fn text(status: &ReplicaStatus, now: Timestamp) -> String {

@@ -8,8 +8,8 @@ use windlass_engine::{Activity, OpenCommand, Timestamp};
 use windlass_runner::local_time;
 use windlass_workflows::WINDOW_SIGNAL;
 
+use crate::output::words;
 use crate::render::calendar;
-use crate::words;
 
 /// How many deadlines are shown, the nearest first.
 const DEADLINES_SHOWN: usize = 3;

@@ -4,36 +4,20 @@ use console::Style;
 use serde::Serialize;
 use serde_json::{Value, json};
 use windlass_cluster::shell::quote;
-use windlass_engine::journal::LockOwner;
-use windlass_engine::view::{Decision, GateView, RunStatus, RunView, StepKind, StepState, StepView};
-use windlass_engine::{Progress, Registry, RunEnd, Timestamp};
-use windlass_runner::{ReplicaStatus, local_time};
-use windlass_workflows::PlannedStep;
+use windlass_engine::RunEnd;
+use windlass_engine::view::{Decision, GateView, RunStatus, StepKind, StepState, StepView};
+use windlass_runner::local_time;
 
-use crate::printable::{Printable, quoted};
+use crate::output::printable::{Printable, quoted};
+use crate::output::ui::Ui;
+use crate::output::words::{self, Lines as _};
 use crate::render::cause::{Outlook, Situation, rough};
 use crate::render::list::{Row, ago};
 use crate::render::result::{follow_up, result};
 use crate::render::schedule::Schedule;
+use crate::render::standing::Standing;
 use crate::render::wrap::wrap;
 use crate::render::{change, logbook, options, parked, replica, rollout};
-use crate::ui::Ui;
-use crate::words::{self, Lines as _};
-
-/// Everything that a status is drawn from.
-pub(crate) struct Standing<'a> {
-    pub(crate) view: &'a RunView,
-    pub(crate) worker: Option<&'a LockOwner>,
-    /// What the attempts in flight last said.
-    pub(crate) progress: &'a [Progress],
-    /// What the plan expects of the steps.
-    pub(crate) planned: &'a [PlannedStep],
-    /// What this binary knows of activities.
-    pub(crate) registry: &'a Registry,
-    /// The second place for the records, if there is one.
-    pub(crate) mirror: Option<&'a ReplicaStatus>,
-    pub(crate) now: Timestamp,
-}
 
 /// Where the values of the first lines begin.
 const HEAD: usize = 13;

@@ -1,6 +1,6 @@
 //! Text on lines of a width, broken between words.
 
-use crate::printable::{GUTTER, visible};
+use crate::output::printable::{GUTTER, visible};
 
 /// Breaks each line of a text between words. Later parts are indented like the first one and `hang` columns more. A word that is wider than
 /// the line keeps one of its own, so that an address can be copied.

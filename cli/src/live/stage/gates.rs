@@ -8,7 +8,7 @@ use super::{Rejection, Stage};
 use crate::live::asker::Said;
 use crate::live::board::Board;
 use crate::live::feed::{Teller, deliver};
-use crate::printable::quoted;
+use crate::output::printable::quoted;
 use crate::render::wrap::wrap;
 
 /// Text that stays is no wider, however wide the window is.

@@ -21,12 +21,11 @@ use windlass_engine::secrets::scrub;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{CommandId, RunEnd, Timestamp};
 
-use crate::app::App;
 use crate::live::Board;
-use crate::printable::visible;
+use crate::output::printable::visible;
+use crate::output::ui::Ui;
+use crate::output::words;
 use crate::render::logbook;
-use crate::ui::Ui;
-use crate::words;
 
 /// The option that names the command.
 pub(crate) const OPTION: &str = "notify";
@@ -88,15 +87,15 @@ pub(crate) struct Notifier {
 
 impl Notifier {
     /// For the process that drives the runs.
-    pub(crate) fn driving(app: &App, dir: &Path) -> Self {
-        Self::new(app.ui.clone(), app.notify.clone(), Some(dir.join(FILE)))
+    pub(crate) fn driving(ui: &Ui, channels: &Channels, dir: &Path) -> Self {
+        Self::new(ui.clone(), channels.clone(), Some(dir.join(FILE)))
     }
 
     /// For a process that looks on: its own terminal rings. The command in the config file is called by the worker.
-    pub(crate) fn following(app: &App) -> Self {
-        let mut channels = app.notify.clone();
+    pub(crate) fn following(ui: &Ui, channels: &Channels) -> Self {
+        let mut channels = channels.clone();
         channels.command = channels.command.filter(|_| channels.is_typed);
-        Self::new(app.ui.clone(), channels, None)
+        Self::new(ui.clone(), channels, None)
     }
 
     fn new(ui: Ui, channels: Channels, store: Option<PathBuf>) -> Self {

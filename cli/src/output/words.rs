@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use windlass_engine::{Effect, Timestamp};
 
-use crate::printable::visible;
+use crate::output::printable::visible;
 
 /// Reads a duration: `90m`, `4 hours`, `1d12h`.
 pub(crate) use windlass_activities::parse::duration as parse_duration;

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use console::{Term, truncate_str};
 use windlass_cluster::Cluster;
 
-use crate::ui::Ui;
+use crate::output::ui::Ui;
 
 /// Shows each read of a cluster until it is dropped. Nothing of it when stderr is no terminal.
 #[must_use]

@@ -12,8 +12,11 @@ use serde_json::{Map, Value};
 use windlass_activities::windows::Calendar;
 use windlass_runner::{Failure, Kind, local_time};
 
-use crate::ui::Format;
-use crate::{help, notify, text_file, words};
+use crate::args::help;
+use crate::files::text_file;
+use crate::live::notify;
+use crate::output::ui::Format;
+use crate::output::words;
 
 /// The variable that names another file; empty for none.
 const VARIABLE: &str = "WINDLASS_CONFIG";

@@ -10,7 +10,7 @@ use windlass_engine::archive::{self, Archive, ReadError};
 use windlass_runner::{Failure, Kind};
 
 use crate::app::App;
-use crate::plan_file::SigningKey;
+use crate::files::plan_file::SigningKey;
 
 /// Who vouches for an export.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

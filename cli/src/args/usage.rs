@@ -9,7 +9,7 @@ use clap::{Arg, ArgMatches, Command};
 use windlass_cluster::shell;
 use windlass_runner::Failure;
 
-use crate::help;
+use crate::args::help;
 
 /// The commands that may be proposed as they are: they change no cluster and no run.
 const READING: [&str; 17] = [

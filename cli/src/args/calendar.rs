@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use windlass_activities::windows::{Calendar, CalendarError};
 use windlass_runner::{Failure, Kind, local_time};
 
-use crate::text_file;
+use crate::files::text_file;
 
 /// Options that say when work is allowed.
 #[derive(clap::Args, Clone, PartialEq, Eq, Debug, Default)]

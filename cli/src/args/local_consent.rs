@@ -2,9 +2,9 @@
 
 use windlass_runner::{Failure, Kind, LocalUseApprover, RunnerFuture};
 
+use crate::output::ui::Ui;
 use crate::procedure::typed;
 use crate::render::essentials;
-use crate::ui::Ui;
 
 /// The answer in advance, for scripts.
 #[derive(clap::Args, Clone, Debug, Default)]

@@ -6,7 +6,7 @@ use windlass_engine::view::RunView;
 use windlass_engine::{ActivityError, Effect, Event, Json, ParkReason, Progress, Record, RunId, Timestamp};
 
 use super::*;
-use crate::ui::{Detail, Format};
+use crate::output::ui::{Detail, Format};
 
 /// A run that grows, and who is called for it.
 struct Scene {

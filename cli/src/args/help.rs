@@ -3,7 +3,7 @@
 use clap::builder::styling::Style;
 use clap::{Arg, Command, CommandFactory as _};
 
-use crate::app::Cli;
+use crate::args::root::Cli;
 
 /// The first page, in the order in which a maintenance meets the commands.
 const GROUPS: [(&str, &[&str]); 8] = [
@@ -166,8 +166,8 @@ fn under_heading(arg: Arg) -> Arg {
 
 /// The option that names the command which calls a person.
 fn notify() -> Arg {
-    Arg::new(crate::notify::OPTION)
-        .long(crate::notify::OPTION)
+    Arg::new(crate::live::notify::OPTION)
+        .long(crate::live::notify::OPTION)
         .value_name("COMMAND")
         .global(true)
         .help("Run this command when a person is needed, and when the run ends; docs/config.md has examples")
@@ -221,7 +221,7 @@ mod tests {
 
     fn command_line(words: &[String]) -> Result<(), String> {
         let words: Vec<std::ffi::OsString> = words.iter().map(std::ffi::OsString::from).collect();
-        match crate::usage::parse(&words) {
+        match crate::args::usage::parse(&words) {
             Err(error) if error.use_stderr() => Err(error.to_string().lines().next().unwrap_or_default().to_owned()),
             _ => Ok(()),
         }

@@ -9,12 +9,12 @@ use windlass_runner::{ActiveWorker, Failure, GatePolicy, Session, find_worker, l
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
+use crate::live::notify::Notifier;
 use crate::live::{Ending, Feed, Stage, Teller, watch_remote};
-use crate::notify::Notifier;
+use crate::output::ui::Ui;
+use crate::output::words;
 use crate::render::result::{follow_up, result, way_on};
 use crate::render::{change, logbook};
-use crate::ui::Ui;
-use crate::words;
 
 /// The runs after their worker has stopped.
 pub(crate) struct DriveOutcome {
@@ -37,7 +37,11 @@ impl DriveOutcome {
 /// Drives until every run has ended, is parked, or waits for a person who is not here.
 pub(crate) async fn drive(app: &App, session: Session) -> Result<DriveOutcome, Failure> {
     let dir = app.journal()?;
-    let stage = Stage::new(&app.ui, &dir, session.clock().clone(), session.only_run()).notifying(Notifier::driving(app, &dir));
+    let stage = Stage::new(&app.ui, &dir, session.clock().clone(), session.only_run()).notifying(Notifier::driving(
+        &app.ui,
+        &app.notify,
+        &dir,
+    ));
     show(stage, session.drive(gate_policy(&app.ui))?).await
 }
 

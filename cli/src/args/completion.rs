@@ -10,8 +10,8 @@ use windlass_cluster::Connection;
 use windlass_engine::OpenRun;
 use windlass_runner::{JournalView, LATEST, local_time};
 
-use crate::app::journal_dir;
-use crate::help;
+use crate::args::global::journal_dir;
+use crate::args::help;
 
 /// The variable by which a shell's script asks.
 const VARIABLE: &str = "WINDLASS_COMPLETE";

@@ -3,7 +3,7 @@
 use chrono::{DateTime, Days, Local, NaiveDate, NaiveDateTime, NaiveTime, TimeZone as _};
 use windlass_engine::Timestamp;
 
-use crate::words;
+use crate::output::words;
 
 /// Reads a moment before `now`: so long ago, a time of today or yesterday, a day, or both; in this machine's zone.
 pub(crate) fn parse(text: &str, now: Timestamp) -> Result<Timestamp, String> {

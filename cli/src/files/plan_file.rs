@@ -16,7 +16,7 @@ use windlass_engine::{Json, Timestamp};
 use windlass_runner::{Failure, Kind, local_time};
 use windlass_workflows::{PlanFile, PlanFileError};
 
-use crate::text_file;
+use crate::files::text_file;
 
 /// A plan file larger than this is none.
 const MOST_BYTES: u64 = 16 * 1024 * 1024;

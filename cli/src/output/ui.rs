@@ -8,9 +8,9 @@ use serde::Serialize;
 use windlass_engine::secrets::scrub;
 use windlass_runner::{Failure, Kind};
 
-use crate::printable::{Printable, visible};
+use crate::output::printable::{Printable, visible};
+use crate::output::terminal;
 use crate::render::wrap::wrap;
-use crate::terminal;
 
 /// How data is printed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]

@@ -1,0 +1,13 @@
+//! Reading the command line: shared options, the config file, help, completion and usage errors.
+
+pub(crate) mod calendar;
+pub(crate) mod completion;
+pub(crate) mod config;
+pub(crate) mod global;
+pub(crate) mod help;
+pub(crate) mod local_consent;
+pub(crate) mod replica;
+pub(crate) mod root;
+pub(crate) mod since;
+pub(crate) mod target;
+pub(crate) mod usage;

@@ -1,0 +1,134 @@
+//! From the command line to the command and back to an exit code.
+
+use std::ffi::OsString;
+use std::io::IsTerminal as _;
+use std::path::Path;
+use std::process::ExitCode;
+
+use clap::FromArgMatches as _;
+use clap::error::ErrorKind;
+use windlass_runner::{Failure, Kind, find_worker, has_replica};
+
+use crate::app::{App, new_runner};
+use crate::args::config::{self, Config};
+use crate::args::global::journal_dir;
+use crate::args::root::Cli;
+use crate::args::{completion, usage};
+use crate::commands::Command;
+use crate::exit::exit_code;
+use crate::live::notify::{self, Channels};
+use crate::output::ui::{Detail, Format, Ui};
+
+/// Runs the program.
+pub(crate) fn main() -> ExitCode {
+    completion::answer();
+    let words: Vec<OsString> = std::env::args_os().collect();
+    let (cli, notify) = match understand(&words) {
+        Ok(understood) => understood,
+        Err(exit) => return exit,
+    };
+    log_to_stderr(cli.global.verbose);
+    let ui = cli.global.ui();
+    let runner = new_runner(&ui, journal_dir(cli.global.journal.clone()));
+    let app = App { ui, runner, global: cli.global, notify };
+    let code = match block_on(cli.command.run(&app)) {
+        Ok(exit) => exit.code(),
+        Err(failure) => {
+            app.ui.fail(&failure);
+            exit_code(failure.kind)
+        }
+    };
+    ExitCode::from(code)
+}
+
+/// The command line, with what the config file adds to it.
+fn understand(words: &[OsString]) -> Result<(Cli, Channels), ExitCode> {
+    let matches = usage::parse(words).map_err(|error| refuse(&error, words))?;
+    let cli = Cli::from_arg_matches(&matches).map_err(|error| refuse(&error, words))?;
+    let ui = cli.global.ui();
+    let config = match Config::load() {
+        Ok(config) => config,
+        // It says so itself.
+        Err(_) if matches!(cli.command, Command::Config(_)) => Config::default(),
+        // An approval in the night does not fail for a mistake in the calendar.
+        Err(failure) if !cli.command.plans() => {
+            ui.talk(&format!("ignoring the config file: {}", failure.message));
+            Config::default()
+        }
+        Err(failure) => {
+            ui.fail(&failure);
+            return Err(ExitCode::from(exit_code(failure.kind)));
+        }
+    };
+    let journal = journal_dir(cli.global.journal.clone());
+    let added = config.taking_part(&matches, || journal.as_deref().is_some_and(has_replica_or_worker));
+    let is_typed = !added.iter().any(|entry| entry.setting.key == config::NOTIFY_COMMAND);
+    let (cli, matches) = if added.is_empty() {
+        (cli, matches)
+    } else {
+        let words: Vec<OsString> = words.iter().cloned().chain(config.options(&added)).collect();
+        let matches = usage::parse(&words).map_err(|error| refuse(&error, &words))?;
+        (Cli::from_arg_matches(&matches).map_err(|error| refuse(&error, &words))?, matches)
+    };
+    for entry in added.iter().filter(|entry| entry.setting.is_about_the_run()) {
+        ui.talk(&format!("{}: {} (from {})", entry.setting.key, entry.values.join("; "), config.place()));
+    }
+    let command = config::innermost(&matches).try_get_one::<String>(notify::OPTION).ok().flatten().cloned();
+    Ok((cli, Channels { command, is_typed, bell: config.bell() }))
+}
+
+/// Whether a journal has a mirror, or a worker that would have to be told of one.
+fn has_replica_or_worker(dir: &Path) -> bool {
+    has_replica(dir) || block_on(async { Ok(find_worker(dir).await.is_some()) }).unwrap_or(false)
+}
+
+/// One thread: the engine syncs on the thread of its loop, and a paused clock must not run ahead of that.
+fn block_on<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|e| {
+        Failure::new(
+            Kind::Failed,
+            format!("can't start the event loop: {e}"),
+            "raise the limit on open files (ulimit -n), then retry",
+        )
+    })?;
+    let outcome = runtime.block_on(command);
+    // A thread that still reads the terminal must not hold the program.
+    runtime.shutdown_background();
+    outcome
+}
+
+/// kube logs the whole address of each request, also a probe's secret one. Requests to the cluster are logged by us.
+const ADDRESSES_OFF: &str = "kube_client::client::builder=off";
+
+/// Diagnostics, only when asked for: the journal is the record, not the log.
+fn log_to_stderr(verbose: u8) {
+    let named = std::env::var("WINDLASS_LOG").or_else(|_| std::env::var("RUST_LOG")).ok();
+    let asked = (verbose > 1).then(|| "debug".to_owned());
+    if let Some(filter) = named.or(asked) {
+        let filter = tracing_subscriber::EnvFilter::new(format!("{filter},{ADDRESSES_OFF}"));
+        tracing_subscriber::fmt()
+            .with_env_filter(filter)
+            .with_writer(std::io::stderr)
+            .with_ansi(std::io::stderr().is_terminal())
+            .init();
+    }
+}
+
+/// Help and version go to stdout; everything else is one line and what to type.
+fn refuse(error: &clap::Error, words: &[OsString]) -> ExitCode {
+    if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) {
+        // With stdout gone there is nobody left to read it.
+        let _ = error.print();
+        return ExitCode::SUCCESS;
+    }
+    if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
+        let _ = error.print();
+        return ExitCode::from(exit_code(Kind::Usage));
+    }
+    let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
+    let colour = !words.iter().any(|word| word == "--no-color");
+    let failure = usage::failure(error, &words);
+    Ui::new(Format::Table, Detail::Normal, colour).fail(&failure);
+    ExitCode::from(exit_code(failure.kind))
+}

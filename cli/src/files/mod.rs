@@ -1,0 +1,5 @@
+//! Files that the user names: plans, exports and text.
+
+pub(crate) mod archive_file;
+pub(crate) mod plan_file;
+pub(crate) mod text_file;

@@ -44,9 +44,9 @@ impl App {
     pub(crate) async fn planner(&self) -> Result<(Planner, Option<BlockingRun>), Failure> {
         let (planner, blocking) = self.runner.planner(&self.cluster_access()).await?;
         if let Some(run) = &blocking {
-            self.ui.talk(&run.summary);
-            self.ui.talk(&format!("next: {}", run.next));
-            self.ui.talk("");
+            self.ui.info(&run.summary);
+            self.ui.info(&format!("next: {}", run.next));
+            self.ui.info("");
         }
         Ok((planner, blocking))
     }

@@ -21,13 +21,13 @@ pub(crate) fn settings(connection: &Connection) -> Settings {
     }
 }
 
-fn from_kubeconfig(connection: &Connection) -> Option<StretchedClock> {
+fn from_kubeconfig(connection: &Connection) -> Option<AcceleratedClock> {
     serde_json::from_value(connection.extension(EXTENSION)?).ok()
 }
 
 /// A clock that runs faster than the machine's.
 #[derive(Clone, Copy, Debug, Deserialize)]
-struct StretchedClock {
+struct AcceleratedClock {
     /// The machine's time when the cluster began, in microseconds.
     began_micros: i64,
     /// What the cluster's clock showed then.
@@ -36,7 +36,7 @@ struct StretchedClock {
     speed: f64,
 }
 
-impl Clock for StretchedClock {
+impl Clock for AcceleratedClock {
     #[expect(clippy::cast_possible_truncation, reason = "a simulation covers years, not aeons")]
     fn now(&self) -> Timestamp {
         let passed = SystemClock.now().since(Timestamp::from_micros(self.began_micros));
@@ -67,7 +67,7 @@ mod tests {
     #[test]
     fn a_stretched_clock_runs_faster_from_where_it_began() {
         let began = SystemClock.now();
-        let clock = StretchedClock { began_micros: began.as_micros(), showed_micros: 0, speed: 1e6 };
+        let clock = AcceleratedClock { began_micros: began.as_micros(), showed_micros: 0, speed: 1e6 };
         let (shown, passed) = (clock.now(), SystemClock.now().since(began));
         assert!(shown.as_micros() > 0 && shown.since(Timestamp::from_micros(0)) <= passed.mul_f64(1e6));
     }

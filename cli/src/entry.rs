@@ -7,14 +7,14 @@ use std::process::ExitCode;
 
 use clap::FromArgMatches as _;
 use clap::error::ErrorKind;
-use windlass_runner::{Failure, Kind, find_worker, has_replica};
+use windlass_runner::{Failure, FailureClass, find_worker, has_replica};
 
 use crate::app::{App, new_runner};
 use crate::args::config::{self, Config};
 use crate::args::global::journal_dir;
 use crate::args::root::Cli;
 use crate::args::{completion, usage};
-use crate::commands::Command;
+use crate::commands::CliCommand;
 use crate::exit::exit_code;
 use crate::live::notify::{self, Channels};
 use crate::output::ui::{Detail, Format, Ui};
@@ -23,8 +23,8 @@ use crate::output::ui::{Detail, Format, Ui};
 pub(crate) fn main() -> ExitCode {
     completion::answer();
     let words: Vec<OsString> = std::env::args_os().collect();
-    let (cli, notify) = match understand(&words) {
-        Ok(understood) => understood,
+    let (cli, notify) = match parse(&words) {
+        Ok(parsed) => parsed,
         Err(exit) => return exit,
     };
     log_to_stderr(cli.global.verbose);
@@ -42,17 +42,17 @@ pub(crate) fn main() -> ExitCode {
 }
 
 /// The command line, with what the config file adds to it.
-fn understand(words: &[OsString]) -> Result<(Cli, Channels), ExitCode> {
+fn parse(words: &[OsString]) -> Result<(Cli, Channels), ExitCode> {
     let matches = usage::parse(words).map_err(|error| refuse(&error, words))?;
     let cli = Cli::from_arg_matches(&matches).map_err(|error| refuse(&error, words))?;
     let ui = cli.global.ui();
     let config = match Config::load() {
         Ok(config) => config,
         // It says so itself.
-        Err(_) if matches!(cli.command, Command::Config(_)) => Config::default(),
+        Err(_) if matches!(cli.command, CliCommand::Config(_)) => Config::default(),
         // An approval in the night does not fail for a mistake in the calendar.
         Err(failure) if !cli.command.plans() => {
-            ui.talk(&format!("ignoring the config file: {}", failure.message));
+            ui.info(&format!("ignoring the config file: {}", failure.message));
             Config::default()
         }
         Err(failure) => {
@@ -61,7 +61,7 @@ fn understand(words: &[OsString]) -> Result<(Cli, Channels), ExitCode> {
         }
     };
     let journal = journal_dir(cli.global.journal.clone());
-    let added = config.taking_part(&matches, || journal.as_deref().is_some_and(has_replica_or_worker));
+    let added = config.applicable(&matches, || journal.as_deref().is_some_and(has_replica_or_worker));
     let is_typed = !added.iter().any(|entry| entry.setting.key == config::NOTIFY_COMMAND);
     let (cli, matches) = if added.is_empty() {
         (cli, matches)
@@ -71,7 +71,7 @@ fn understand(words: &[OsString]) -> Result<(Cli, Channels), ExitCode> {
         (Cli::from_arg_matches(&matches).map_err(|error| refuse(&error, &words))?, matches)
     };
     for entry in added.iter().filter(|entry| entry.setting.is_about_the_run()) {
-        ui.talk(&format!("{}: {} (from {})", entry.setting.key, entry.values.join("; "), config.place()));
+        ui.info(&format!("{}: {} (from {})", entry.setting.key, entry.values.join("; "), config.place()));
     }
     let command = config::innermost(&matches).try_get_one::<String>(notify::OPTION).ok().flatten().cloned();
     Ok((cli, Channels { command, is_typed, bell: config.bell() }))
@@ -87,7 +87,7 @@ fn block_on<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, F
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|e| {
         Failure::new(
-            Kind::Failed,
+            FailureClass::Failed,
             format!("can't start the event loop: {e}"),
             "raise the limit on open files (ulimit -n), then retry",
         )
@@ -124,7 +124,7 @@ fn refuse(error: &clap::Error, words: &[OsString]) -> ExitCode {
     }
     if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
         let _ = error.print();
-        return ExitCode::from(exit_code(Kind::Usage));
+        return ExitCode::from(exit_code(FailureClass::Usage));
     }
     let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
     let colour = !words.iter().any(|word| word == "--no-color");

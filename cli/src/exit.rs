@@ -1,6 +1,6 @@
 //! How a command ends, and its exit code.
 
-use windlass_runner::{Failure, Kind};
+use windlass_runner::{Failure, FailureClass};
 
 /// What every command returns.
 pub(crate) type Outcome = Result<Exit, Failure>;
@@ -21,20 +21,20 @@ impl Exit {
     pub(crate) const fn code(self) -> u8 {
         match self {
             Self::Done => 0,
-            Self::RunFailed => exit_code(Kind::Failed),
-            Self::NeedsPerson => exit_code(Kind::NeedsPerson),
+            Self::RunFailed => exit_code(FailureClass::Failed),
+            Self::NeedsPerson => exit_code(FailureClass::NeedsPerson),
         }
     }
 }
 
 /// The exit code, a public contract.
-pub(crate) const fn exit_code(kind: Kind) -> u8 {
+pub(crate) const fn exit_code(kind: FailureClass) -> u8 {
     match kind {
-        Kind::Failed | Kind::Away => 1,
-        Kind::Usage => 2,
-        Kind::NeedsPerson => 3,
-        Kind::NotFound => 4,
-        Kind::Busy => 5,
-        Kind::Damaged => 6,
+        FailureClass::Failed | FailureClass::Unavailable => 1,
+        FailureClass::Usage => 2,
+        FailureClass::NeedsPerson => 3,
+        FailureClass::NotFound => 4,
+        FailureClass::Busy => 5,
+        FailureClass::Damaged => 6,
     }
 }

@@ -10,7 +10,7 @@ use chrono::{DateTime, Utc};
 use windlass_activities::parse;
 use windlass_cluster::openstack::{CloudAccess, Secret};
 use windlass_engine::{Clock, Timestamp};
-use windlass_runner::{Failure, Kind};
+use windlass_runner::{Failure, FailureClass};
 use windlass_sim::hazards::{self, Faults};
 use windlass_sim::kube_ovn::real::{RealRaft, Settings};
 use windlass_sim::kube_ovn::{self, KubeOvnShape};
@@ -20,8 +20,8 @@ use windlass_sim::shape::{NetworkPlugin, PoolShape};
 use windlass_sim::snapshot::Snapshot;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
+use crate::output::format::PushLine as _;
 use crate::output::ui::Ui;
-use crate::output::words::Lines as _;
 
 /// The heading of the options that shape a simulated cluster.
 const CLUSTER: &str = "Simulated cluster";
@@ -82,8 +82,8 @@ impl ShapeArgs {
     pub(crate) fn plan_served(&self) -> Result<PlannedSim, Failure> {
         let mut planned = self.plan(|_| {})?;
         if self.seed.is_none() && planned.shape.copied.is_none() {
-            let id =
-                random_id().map_err(|e| Failure::new(Kind::Failed, format!("can't create a random id: {e}"), "add --seed 1"))?;
+            let id = random_id()
+                .map_err(|e| Failure::new(FailureClass::Failed, format!("can't create a random id: {e}"), "add --seed 1"))?;
             planned.shape.cluster_id = Some(id.to_string());
         }
         Ok(planned)
@@ -200,8 +200,9 @@ impl PlannedSim {
         let Some(kube_ovn) = &mut self.shape.kube_ovn else {
             return Err(Failure::usage("--raft needs Kube-OVN", "add --kube-ovn"));
         };
-        let raft = RealRaft::new(Settings::default())
-            .map_err(|e| Failure::new(Kind::Failed, format!("can't run real raft servers here: {e}"), "leave out --raft real"))?;
+        let raft = RealRaft::new(Settings::default()).map_err(|e| {
+            Failure::new(FailureClass::Failed, format!("can't run real raft servers here: {e}"), "leave out --raft real")
+        })?;
         kube_ovn.address_base = raft.address(1);
         let unbuildable =
             |e| Failure::usage(format!("the simulated cluster can't be built: {e}"), "change its nodes, pools or snapshot");
@@ -209,9 +210,9 @@ impl PlannedSim {
     }
 
     /// Says what of a snapshot is simulated otherwise.
-    pub(crate) fn say_notes(&self, ui: &Ui) {
+    pub(crate) fn print_notes(&self, ui: &Ui) {
         for note in &self.notes {
-            ui.talk(&format!("note: {note}"));
+            ui.info(&format!("note: {note}"));
         }
     }
 
@@ -276,7 +277,7 @@ pub(crate) fn checked_speed(speed: f64) -> Result<f64, Failure> {
     if speed.is_finite() && speed > 0.0 {
         return Ok(speed);
     }
-    Err(Failure::new(Kind::Usage, format!("{speed} is not a valid speed"), "write it as in: --speed 600"))
+    Err(Failure::new(FailureClass::Usage, format!("{speed} is not a valid speed"), "write it as in: --speed 600"))
 }
 
 /// The simulated cluster's time, as the engine's clock.

@@ -12,7 +12,7 @@ pub(crate) async fn send(app: &App, run: RunId, reason: Option<String>, what: Wh
     // Neither moves a run, so nothing follows.
     let moves = !matches!(what, What::Pause | What::Note { .. });
     let delivery = app.runner.send(user_request(run, reason, what), &app.clock()).await?;
-    app.ui.talk(&format!("run {run:#}: {done}"));
+    app.ui.info(&format!("run {run:#}: {done}"));
     if moves {
         print_next(app, run, delivery);
     }
@@ -22,6 +22,6 @@ pub(crate) async fn send(app: &App, run: RunId, reason: Option<String>, what: Wh
 /// Prints what to type next, if the run does not continue by itself.
 pub(crate) fn print_next(app: &App, run: RunId, delivery: Delivery) {
     if delivery == Delivery::Offline {
-        app.ui.talk(&format!("next: windlass resume {run:#}"));
+        app.ui.info(&format!("next: windlass resume {run:#}"));
     }
 }

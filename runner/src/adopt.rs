@@ -16,7 +16,7 @@ use windlass_workflows::local::LocalUse;
 
 use crate::connect::{ClusterAccess, wrong_cluster};
 use crate::event::RunnerEvent;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 use crate::identity::{current_user, hostname};
 use crate::journal::{ImportMarker, matches_id, short_ids};
 use crate::ownership::{self, Ownership};
@@ -138,7 +138,7 @@ impl RunAdoption<'_> {
         if local_uses(&found, &runs).iter().any(|line| !allowed.contains(line)) {
             ownership.release(self.runner).await;
             let message = format!("a run in mirror {from} was rewritten while it was being adopted; nothing was run");
-            return Err(Failure::new(Kind::Damaged, message, "find out who can write to the mirror"));
+            return Err(Failure::new(FailureClass::Damaged, message, "find out who can write to the mirror"));
         }
         let mut paused = 0;
         for found in found.into_iter().filter(|found| runs.contains(&found.run)) {
@@ -246,5 +246,5 @@ fn history(journal: &mut DiskJournal, run: RunId) -> Result<Vec<Record>, Failure
 
 fn import_refused(run: RunId, error: &ImportError) -> Failure {
     let next = format!("`windlass history {run:#}` shows what this journal has; to adopt into an empty one, use --journal DIR");
-    Failure::new(Kind::Failed, error.to_string(), next)
+    Failure::new(FailureClass::Failed, error.to_string(), next)
 }

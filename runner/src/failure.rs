@@ -12,11 +12,11 @@ use crate::local_time;
 
 /// Why a command did not do what it was asked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Kind {
+pub enum FailureClass {
     /// The run failed, or something else did.
     Failed,
     /// The cluster did not answer, or not as it should; it may later.
-    Away,
+    Unavailable,
     /// The command line asks for something that cannot be.
     Usage,
     /// A person must decide first.
@@ -32,7 +32,7 @@ pub enum Kind {
 /// An error with the way out of it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Failure {
-    pub kind: Kind,
+    pub kind: FailureClass,
     /// One line that names the thing and the cause.
     pub message: String,
     /// What to type or to do.
@@ -41,31 +41,31 @@ pub struct Failure {
 
 impl Failure {
     /// An error of a kind, with what to do.
-    pub fn new(kind: Kind, message: impl Into<String>, next: impl Into<String>) -> Self {
+    pub fn new(kind: FailureClass, message: impl Into<String>, next: impl Into<String>) -> Self {
         let message = message.into();
         // What was typed is quoted as it was typed.
-        let message = if kind == Kind::Usage { message } else { local_time::local_times(&message).into_owned() };
+        let message = if kind == FailureClass::Usage { message } else { local_time::local_times(&message).into_owned() };
         Self { kind, message, next: next.into() }
     }
 
     /// The command line asks for something that cannot be.
     pub fn usage(message: impl Into<String>, next: impl Into<String>) -> Self {
-        Self::new(Kind::Usage, message, next)
+        Self::new(FailureClass::Usage, message, next)
     }
 
     /// There is no such thing.
     pub fn not_found(message: impl Into<String>, next: impl Into<String>) -> Self {
-        Self::new(Kind::NotFound, message, next)
+        Self::new(FailureClass::NotFound, message, next)
     }
 
     /// A file or a stream did not do what was asked.
     pub fn io(action: &str, path: &Path, error: &std::io::Error) -> Self {
         let next = format!("check that {} exists and that you have access to it, then retry", path.display());
-        Self::new(Kind::Failed, format!("{action} {}: {error}", path.display()), next)
+        Self::new(FailureClass::Failed, format!("{action} {}: {error}", path.display()), next)
     }
 
     /// A message that ends in its own advice, after the last semicolon.
-    pub fn with_advice(kind: Kind, message: &str, otherwise: &str) -> Self {
+    pub fn with_advice(kind: FailureClass, message: &str, otherwise: &str) -> Self {
         match message.rsplit_once("; ") {
             Some((fault, advice)) => Self::new(kind, fault, advice),
             None => Self::new(kind, message, otherwise),
@@ -85,45 +85,48 @@ impl From<JournalError> for Failure {
     fn from(error: JournalError) -> Self {
         let (kind, next) = match &error {
             JournalError::Corrupt { .. } => (
-                Kind::Damaged,
+                FailureClass::Damaged,
                 "`windlass verify` shows the damage; restore a copy of the journal, or use `windlass repair` if there is none"
                     .to_owned(),
             ),
             JournalError::BadIdentity { path } => (
-                Kind::Damaged,
+                FailureClass::Damaged,
                 format!(
                     "restore {} from a copy; without it the journal gets a new id and loses the runs that it adopted",
                     path.display()
                 ),
             ),
-            JournalError::NewerFormat { .. } | JournalError::NewerRecord { .. } | JournalError::UnknownEvent { .. } => {
-                (Kind::Damaged, "use the windlass that wrote this journal, or a newer one; nothing was changed".to_owned())
-            }
+            JournalError::NewerFormat { .. } | JournalError::NewerRecord { .. } | JournalError::UnknownEvent { .. } => (
+                FailureClass::Damaged,
+                "use the windlass that wrote this journal, or a newer one; nothing was changed".to_owned(),
+            ),
             JournalError::Locked { owner } => (
-                Kind::Busy,
+                FailureClass::Busy,
                 format!("see `windlass list`, or stop that worker (`kill {}` on {}) and retry", owner.pid, owner.host),
             ),
             JournalError::Missing { .. } => {
-                (Kind::NotFound, "choose the journal with --journal DIR; `windlass start` creates one".to_owned())
+                (FailureClass::NotFound, "choose the journal with --journal DIR; `windlass start` creates one".to_owned())
             }
             JournalError::NoSpace { path } => (
-                Kind::Failed,
+                FailureClass::Failed,
                 format!(
                     "free up disk space under {}, then `windlass resume`. No progress was lost",
                     path.parent().unwrap_or(path).display()
                 ),
             ),
             JournalError::SyncFailed { .. } => {
-                (Kind::Failed, "check the disk (dmesg), then `windlass resume`, which checks what was written".to_owned())
+                (FailureClass::Failed, "check the disk (dmesg), then `windlass resume`, which checks what was written".to_owned())
             }
-            JournalError::Conflict { .. } => (Kind::Failed, "run `windlass verify`, then retry".to_owned()),
-            JournalError::TooLarge { .. } => (Kind::Usage, "make the input smaller, then retry".to_owned()),
+            JournalError::Conflict { .. } => (FailureClass::Failed, "run `windlass verify`, then retry".to_owned()),
+            JournalError::TooLarge { .. } => (FailureClass::Usage, "make the input smaller, then retry".to_owned()),
             JournalError::Io { action: private::REFUSING, .. } => (
-                Kind::Failed,
+                FailureClass::Failed,
                 "name a new directory with --journal DIR; or, if this journal is yours, make it private (chown, chmod -R go=)"
                     .to_owned(),
             ),
-            JournalError::Io { path, .. } => (Kind::Failed, format!("check that you can read and write {}", path.display())),
+            JournalError::Io { path, .. } => {
+                (FailureClass::Failed, format!("check that you can read and write {}", path.display()))
+            }
         };
         Self::new(kind, error.to_string(), next)
     }
@@ -132,42 +135,44 @@ impl From<JournalError> for Failure {
 impl From<Refusal> for Failure {
     fn from(refusal: Refusal) -> Self {
         let (kind, next) = match &refusal {
-            Refusal::NoSuchRun { .. } => (Kind::NotFound, "`windlass list` shows the runs".to_owned()),
-            Refusal::RunExists { .. } => (Kind::Usage, "`windlass list` shows the runs".to_owned()),
-            Refusal::RunEnded { run } => (Kind::Usage, format!("`windlass history {run:#}` shows how it ended")),
+            Refusal::NoSuchRun { .. } => (FailureClass::NotFound, "`windlass list` shows the runs".to_owned()),
+            Refusal::RunExists { .. } => (FailureClass::Usage, "`windlass list` shows the runs".to_owned()),
+            Refusal::RunEnded { run } => (FailureClass::Usage, format!("`windlass history {run:#}` shows how it ended")),
             Refusal::GateNotOpen { run, open, .. } => match open.first() {
-                Some(gate) => (Kind::NotFound, format!("windlass approve {run:#} {}", quote(gate))),
-                None => (Kind::NotFound, format!("`windlass explain {run:#}` says what it is waiting for")),
+                Some(gate) => (FailureClass::NotFound, format!("windlass approve {run:#} {}", quote(gate))),
+                None => (FailureClass::NotFound, format!("`windlass explain {run:#}` says what it is waiting for")),
             },
             Refusal::NotParked { run } | Refusal::NotPaused { run } => {
-                (Kind::Usage, format!("`windlass status {run:#}` shows its state"))
+                (FailureClass::Usage, format!("`windlass status {run:#}` shows its state"))
             }
             Refusal::AlreadyCancelling { run } => {
-                (Kind::Usage, format!("`windlass status {run:#}` shows what is still to be reverted"))
+                (FailureClass::Usage, format!("`windlass status {run:#}` shows what is still to be reverted"))
             }
             Refusal::OtherText { run, gate, asked, .. } => (
-                Kind::Usage,
+                FailureClass::Usage,
                 format!("read it with `windlass status {run:#}`, then `windlass approve {run:#} {gate} --digest {asked}`"),
             ),
-            Refusal::AlreadyPaused { run, .. } => (Kind::Usage, format!("`windlass unpause {run:#}` lifts the pause")),
+            Refusal::AlreadyPaused { run, .. } => (FailureClass::Usage, format!("`windlass unpause {run:#}` lifts the pause")),
             Refusal::NoSuchStep { run, .. } => {
-                (Kind::NotFound, format!("`windlass status {run:#}` shows the open steps and their numbers"))
+                (FailureClass::NotFound, format!("`windlass status {run:#}` shows the open steps and their numbers"))
             }
-            Refusal::AmbiguousStep { .. } => (Kind::Usage, "name the step by its number".to_owned()),
-            Refusal::WrongKind { run, .. } => (Kind::Usage, format!("`windlass explain {run:#}` shows what you can do")),
-            Refusal::UnderWay { run, .. } => {
-                (Kind::Usage, format!("wait until it ends (`windlass history {run:#} --follow`), or stop the worker, then retry"))
-            }
-            Refusal::NothingToRetry { run, .. } => (Kind::Usage, format!("windlass resume {run:#}")),
-            Refusal::NeedsOutput { run, command, .. } => {
-                (Kind::Usage, format!("windlass mark-done {run:#} {} --evidence '…' --result '{{…}}' --reason '…'", command.0))
-            }
-            Refusal::BadOutput { .. } => (Kind::Usage, "correct the JSON of --result, then retry".to_owned()),
-            Refusal::Blank { what } => (Kind::Usage, format!("give the {what} in a few words")),
-            Refusal::TooLong { .. } => (Kind::Usage, "put the long part into a file and refer to it".to_owned()),
-            Refusal::BadTimeout { .. } => (Kind::Usage, "use a duration such as 90m or 2h".to_owned()),
+            Refusal::AmbiguousStep { .. } => (FailureClass::Usage, "name the step by its number".to_owned()),
+            Refusal::WrongKind { run, .. } => (FailureClass::Usage, format!("`windlass explain {run:#}` shows what you can do")),
+            Refusal::UnderWay { run, .. } => (
+                FailureClass::Usage,
+                format!("wait until it ends (`windlass history {run:#} --follow`), or stop the worker, then retry"),
+            ),
+            Refusal::NothingToRetry { run, .. } => (FailureClass::Usage, format!("windlass resume {run:#}")),
+            Refusal::NeedsOutput { run, command, .. } => (
+                FailureClass::Usage,
+                format!("windlass mark-done {run:#} {} --evidence '…' --result '{{…}}' --reason '…'", command.0),
+            ),
+            Refusal::BadOutput { .. } => (FailureClass::Usage, "correct the JSON of --result, then retry".to_owned()),
+            Refusal::Blank { what } => (FailureClass::Usage, format!("give the {what} in a few words")),
+            Refusal::TooLong { .. } => (FailureClass::Usage, "put the long part into a file and refer to it".to_owned()),
+            Refusal::BadTimeout { .. } => (FailureClass::Usage, "use a duration such as 90m or 2h".to_owned()),
             Refusal::NoSuchWorkflow { .. } | Refusal::NoSuchActivity { .. } => {
-                (Kind::Usage, "the worker runs another version: stop it, then `windlass resume` with this one".to_owned())
+                (FailureClass::Usage, "the worker runs another version: stop it, then `windlass resume` with this one".to_owned())
             }
         };
         Self::new(kind, refusal.to_string(), next)
@@ -183,13 +188,13 @@ impl From<ConnectError> for Failure {
             | ConnectError::UnknownContext { .. }
             | ConnectError::Nameless { .. }
             | ConnectError::NotOpenShift { .. }
-            | ConnectError::OtherCluster { .. } => Kind::Usage,
-            ConnectError::Unreachable { .. } | ConnectError::NotReady { .. } => Kind::Away,
+            | ConnectError::OtherCluster { .. } => FailureClass::Usage,
+            ConnectError::Unreachable { .. } | ConnectError::NotReady { .. } => FailureClass::Unavailable,
             ConnectError::Tls { .. }
             | ConnectError::NoCredentials(_)
             | ConnectError::LoginEnded { .. }
             | ConnectError::Forbidden { .. }
-            | ConnectError::Server { .. } => Kind::Failed,
+            | ConnectError::Server { .. } => FailureClass::Failed,
         };
         Self::with_advice(kind, &error.to_string(), "fix this, then retry")
     }
@@ -206,6 +211,6 @@ impl From<RemoteError> for Failure {
                 "check with `windlass list` that the worker is still running, then retry"
             }
         };
-        Self::new(Kind::Busy, error.to_string(), next)
+        Self::new(FailureClass::Busy, error.to_string(), next)
     }
 }

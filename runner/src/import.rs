@@ -8,7 +8,7 @@ use windlass_engine::archive::ImportError;
 use windlass_engine::journal::Journal as _;
 use windlass_engine::{Clock, Record, RunId};
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 use crate::journal::{ImportMarker, open_for_writing};
 use crate::runner::Runner;
 
@@ -31,7 +31,7 @@ fn refused(file: &Path, run: RunId, error: &ImportError) -> Failure {
     match error {
         ImportError::Differs { .. } => Failure::usage(message, format!("compare it with `windlass history {run:#}`")),
         ImportError::Empty | ImportError::NoHistory { .. } | ImportError::Journal(_) => {
-            Failure::new(Kind::Damaged, message, "export it again from its journal")
+            Failure::new(FailureClass::Damaged, message, "export it again from its journal")
         }
     }
 }

@@ -55,7 +55,7 @@ mod worker;
 pub use adopt::{AdoptOptions, Adopted, LocalUseApprover};
 pub use connect::{ClusterAccess, ClusterEndpoint};
 pub use event::RunnerEvent;
-pub use failure::{Failure, Kind};
+pub use failure::{Failure, FailureClass};
 pub use identity::current_user;
 pub use journal::{
     JournalView, LATEST, PLAN_SIGNAL, ReadRun, ReadRuns, find_worker, is_interrupted, no_such_run, plan_in, short_ids,

@@ -12,7 +12,7 @@ use windlass_engine::journal::JournalId;
 use windlass_engine::{Clock as _, RunId, SystemClock, WorkerHandle};
 
 use crate::event::RunnerEvent;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 use crate::identity::{current_user, hostname};
 use crate::runner::Runner;
 
@@ -85,7 +85,7 @@ impl Ownership {
         let adopter = self.held.adopted_elsewhere(run)?;
         let message = format!("run {run:#} was adopted by {} into journal {} and continues there", adopter.who, adopter.journal);
         let next = "if that machine is lost, take the run back with `windlass adopt --from MIRROR`";
-        Some(Failure::new(Kind::Busy, message, next))
+        Some(Failure::new(FailureClass::Busy, message, next))
     }
 
     /// Stops a worker as soon as the cluster is lost, also one that only waits.
@@ -115,7 +115,7 @@ impl Ownership {
 pub(crate) fn lease_lost(lost: &Lost) -> Failure {
     let message = format!("{lost}; this worker has stopped and changed nothing since");
     Failure::new(
-        Kind::Busy,
+        FailureClass::Busy,
         message,
         "wait until that worker is done, then `windlass resume`; runs that continued elsewhere are skipped",
     )
@@ -125,12 +125,14 @@ impl From<LeaseError> for Failure {
     fn from(error: LeaseError) -> Self {
         let (kind, next) = match &error {
             LeaseError::Driven { .. } => (
-                Kind::Busy,
+                FailureClass::Busy,
                 "wait until that worker is done; if its machine is lost, take over its runs with `windlass adopt --from MIRROR`",
             ),
             LeaseError::Lost(lost) => return lease_lost(lost),
-            LeaseError::Forbidden { .. } => (Kind::Failed, "`windlass rbac` prints the permissions that this login needs"),
-            LeaseError::Call { .. } => (Kind::Away, "fix this and retry; nothing was changed"),
+            LeaseError::Forbidden { .. } => {
+                (FailureClass::Failed, "`windlass rbac` prints the permissions that this login needs")
+            }
+            LeaseError::Call { .. } => (FailureClass::Unavailable, "fix this and retry; nothing was changed"),
         };
         Self::new(kind, error.to_string(), next)
     }

@@ -10,7 +10,7 @@ use windlass_engine::view::{RunView, StepKind, StepView};
 use windlass_engine::{Activity as _, OpenRun, Timestamp};
 
 use crate::event::RunnerEvent;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 use crate::journal::JournalView;
 use crate::runner::{Runner, RunnerFuture};
 
@@ -43,7 +43,7 @@ impl Reconnect<'_> {
         let mut outage: Option<ApiDowntime> = None;
         loop {
             let failure = match attempt().await {
-                Err(failure) if failure.kind == Kind::Away => failure,
+                Err(failure) if failure.kind == FailureClass::Unavailable => failure,
                 outcome => return outcome,
             };
             let mut current = match outage.take() {

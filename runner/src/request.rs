@@ -11,7 +11,7 @@ use windlass_engine::remote::{Remote, RemoteError};
 use windlass_engine::secrets::{scrub, scrub_json};
 use windlass_engine::{Clock, Registry, RunId};
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 use crate::identity::current_user;
 use crate::journal::open_for_writing;
 use crate::runner::{Runner, RunnerFuture};
@@ -76,7 +76,7 @@ async fn send_to_worker(dir: &Path, request: &Request) -> Result<Option<Delivery
     match remote.tell(request.clone()).await {
         // The command has seen the run in the journal, so it is there.
         Ok(Err(Refusal::NoSuchRun { run })) => Err(Failure::new(
-            Kind::Busy,
+            FailureClass::Busy,
             format!("the worker on this journal does not drive run {run:#}"),
             "stop that worker (`windlass list` names it), then retry",
         )),
@@ -91,7 +91,7 @@ async fn send_to_worker(dir: &Path, request: &Request) -> Result<Option<Delivery
 }
 
 fn no_answer() -> Failure {
-    Failure::new(Kind::Busy, "the worker on this journal has just stopped", "retry")
+    Failure::new(FailureClass::Busy, "the worker on this journal has just stopped", "retry")
 }
 
 /// What this binary knows of workflows and activities, without a cluster to drive them on.

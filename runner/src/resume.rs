@@ -11,7 +11,7 @@ use windlass_workflows::{Override, WINDOW_SIGNAL};
 
 use crate::connect::{ClusterAccess, wrong_cluster};
 use crate::event::RunnerEvent;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 use crate::journal::{JournalView, refuse_unfinished_import};
 use crate::ownership;
 use crate::reconnect::Reconnect;
@@ -207,8 +207,8 @@ fn window_override(journal: &JournalView, run: RunId, options: &ResumeOptions) -
         return Err(Failure::usage(message, format!("windlass explain {run:#}")));
     };
     let signal = Override { step: searched.step, reason: options.reason.clone().unwrap_or_default() };
-    let payload =
-        Json::of(&signal).map_err(|e| Failure::new(Kind::Failed, format!("the override can't be recorded: {e}"), "retry"))?;
+    let payload = Json::of(&signal)
+        .map_err(|e| Failure::new(FailureClass::Failed, format!("the override can't be recorded: {e}"), "retry"))?;
     Ok(user_request(run, options.reason.clone(), What::Signal { signal: WINDOW_SIGNAL.to_owned(), payload }))
 }
 
@@ -217,7 +217,7 @@ fn paused(run: &OpenRun) -> Option<Failure> {
     let pause = run.paused.as_ref()?;
     let message = format!("run {:#} was paused by {}: {}", run.run, pause.by, pause.reason);
     Some(Failure::new(
-        Kind::NeedsPerson,
+        FailureClass::NeedsPerson,
         message,
         format!("`windlass unpause {:#}`, then `windlass resume {:#}`", run.run, run.run),
     ))
@@ -238,7 +238,7 @@ fn open_runs(journal: &JournalView, only: Option<RunId>) -> Result<Vec<OpenRun>,
     }
     if read.view.status().is_end() {
         let next = format!("windlass history {run:#}");
-        return Err(Failure::new(Kind::Usage, format!("run {run:#} has already ended: {}", read.view.status()), next));
+        return Err(Failure::new(FailureClass::Usage, format!("run {run:#} has already ended: {}", read.view.status()), next));
     }
     Ok(vec![read.view.state])
 }

@@ -11,7 +11,7 @@ use windlass_workflows::Plan;
 use windlass_workflows::local::LocalUse;
 
 use crate::connect::{COPIES, ClusterAccess};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 use crate::identity::{BUILD, current_user};
 use crate::journal::{PLAN_SIGNAL, find_worker};
 use crate::ownership;
@@ -78,7 +78,7 @@ impl Starter {
     pub fn refuse_plain_http(&self, prepared: &PreparedRun) -> Result<(), Failure> {
         LocalUse::of(&prepared.plan.workflow, &prepared.input)
             .check_transport(self.planner.cluster.plain_http())
-            .map_err(|cause| Failure::with_advice(Kind::Usage, &format!("probes: {cause}"), "fix this, then retry"))
+            .map_err(|cause| Failure::with_advice(FailureClass::Usage, &format!("probes: {cause}"), "fix this, then retry"))
     }
 
     /// Claims the journal and the cluster, and records the run. Refuses a plan with blockers.
@@ -147,7 +147,7 @@ fn plan_signal(plan: &Plan, shown: &str, reason: Option<String>) -> Result<What,
     let seen = blake3::hash(shown.as_bytes()).to_hex()[..16].to_owned();
     let approved = PlanApproval { by: current_user(), reason, digest: plan.digest.clone(), seen };
     let payload = Json::of(&ApprovedPlan { plan, approved })
-        .map_err(|e| Failure::new(Kind::Failed, format!("the plan can't be written as JSON: {e}"), "plan again"))?;
+        .map_err(|e| Failure::new(FailureClass::Failed, format!("the plan can't be written as JSON: {e}"), "plan again"))?;
     Ok(What::Signal { signal: PLAN_SIGNAL.to_owned(), payload })
 }
 

@@ -12,7 +12,7 @@ use windlass_engine::{
 };
 
 use crate::event::RunnerEvent;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 use crate::identity::{BUILD, hostname};
 use crate::ownership::Ownership;
 use crate::replica::AttachedReplica;
@@ -140,5 +140,5 @@ async fn approve_all(handle: WorkerHandle, clock: Arc<dyn Clock>) {
 /// What to say when the worker's task itself ended badly.
 fn crashed(error: &tokio::task::JoinError) -> Failure {
     let next = "`windlass resume`; no progress was lost. This is a bug in windlass, please report it";
-    Failure::new(Kind::Failed, format!("the worker crashed: {error}"), next)
+    Failure::new(FailureClass::Failed, format!("the worker crashed: {error}"), next)
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use windlass_activities::windows::{Calendar, CalendarError};
-use windlass_runner::{Failure, Kind, local_time};
+use windlass_runner::{Failure, FailureClass, local_time};
 
 use crate::files::text_file;
 
@@ -35,7 +35,7 @@ impl CalendarArgs {
 }
 
 fn refuse(error: &CalendarError) -> Failure {
-    Failure::with_advice(Kind::Usage, &error.to_string(), "docs/windows.md describes the format")
+    Failure::with_advice(FailureClass::Usage, &error.to_string(), "docs/windows.md describes the format")
 }
 
 #[cfg(test)]
@@ -82,13 +82,13 @@ mod tests {
 
     #[test]
     fn what_can_not_be_is_refused_with_what_to_do() {
-        let check = |words: &[&str], kind: Kind, message: &str, next: &str| {
+        let check = |words: &[&str], kind: FailureClass, message: &str, next: &str| {
             let failure = parse(words).unwrap_err();
             assert_eq!((failure.kind, failure.message.as_str(), failure.next.as_str()), (kind, message, next));
         };
         check(
             &["--window", "Sat 22:00-06:00 Europe/Berln"],
-            Kind::Usage,
+            FailureClass::Usage,
             "there is no time zone Europe/Berln",
             "did you mean Europe/Berlin?",
         );
@@ -98,18 +98,18 @@ mod tests {
         let path = |file: &tempfile::NamedTempFile| file.path().to_str().unwrap().to_owned();
         check(
             &["--windows", &path(&none)],
-            Kind::Usage,
+            FailureClass::Usage,
             &format!("{}: the calendar has no window", path(&none)),
             "give it slots or once, or leave it out",
         );
         check(
             &["--windows", &path(&large)],
-            Kind::Usage,
+            FailureClass::Usage,
             &format!("{} is too large for the maintenance windows: it has more than 256 KiB", path(&large)),
             "check that this is the file you meant",
         );
         let missing = parse(&["--windows", "no-such-calendar.yaml"]).unwrap_err();
-        assert_eq!(missing.kind, Kind::Failed);
+        assert_eq!(missing.kind, FailureClass::Failed);
         assert!(missing.message.starts_with("reading the maintenance windows in no-such-calendar.yaml: "), "{}", missing.message);
     }
 }

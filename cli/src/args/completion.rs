@@ -47,7 +47,7 @@ fn command() -> Command {
     help::command().mut_args(with_values).mut_subcommands(|command| {
         let any = ABOUT_ANY_RUN.contains(&command.get_name());
         command.mut_args(|arg| match arg.get_id().as_str() {
-            "run" => arg.add(ArgValueCompleter::new(move |begun: &OsStr| runs(begun, any))),
+            "run" => arg.add(ArgValueCompleter::new(move |started: &OsStr| runs(started, any))),
             "gate" => arg.add(ArgValueCompleter::new(gates)),
             "step" => arg.add(ArgValueCompleter::new(steps)),
             _ => arg,
@@ -79,50 +79,50 @@ fn value_of(typed: &[String], option: &str) -> Option<PathBuf> {
     None
 }
 
-fn books(typed: &[String]) -> Option<JournalView> {
+fn journal(typed: &[String]) -> Option<JournalView> {
     let named = value_of(typed, "--journal").or_else(|| std::env::var_os("WINDLASS_JOURNAL").map(PathBuf::from));
     JournalView::open(&journal_dir(named)?).ok()
 }
 
 /// Those that begin as what was typed.
-fn fitting(begun: &OsStr, all: impl Iterator<Item = (String, String)>) -> Vec<CompletionCandidate> {
-    let begun = begun.to_string_lossy();
-    let fitting = all.filter(|(value, _)| value.starts_with(&*begun));
+fn fitting(started: &OsStr, all: impl Iterator<Item = (String, String)>) -> Vec<CompletionCandidate> {
+    let started = started.to_string_lossy();
+    let fitting = all.filter(|(value, _)| value.starts_with(&*started));
     fitting.map(|(value, about)| CompletionCandidate::new(value).help((!about.is_empty()).then(|| about.into()))).collect()
 }
 
-fn runs(begun: &OsStr, any: bool) -> Vec<CompletionCandidate> {
-    let Some(books) = books(&typed()) else { return Vec::new() };
-    let mut runs = books.runs().runs;
+fn runs(started: &OsStr, any: bool) -> Vec<CompletionCandidate> {
+    let Some(journal) = journal(&typed()) else { return Vec::new() };
+    let mut runs = journal.runs().runs;
     runs.retain(|run| any || run.ended.is_none());
     let latest = (any && !runs.is_empty()).then(|| (LATEST.to_owned(), "the newest run".to_owned()));
     let about = |run: &OpenRun| format!("{}, {}", run.workflow, local_time::moment(run.started_at));
-    fitting(begun, runs.iter().rev().map(|run| (format!("{:#}", run.run), about(run))).chain(latest))
+    fitting(started, runs.iter().rev().map(|run| (format!("{:#}", run.run), about(run))).chain(latest))
 }
 
 /// The open gates of the run that was typed; of all runs if none was.
-fn gates(begun: &OsStr) -> Vec<CompletionCandidate> {
+fn gates(started: &OsStr) -> Vec<CompletionCandidate> {
     let runs = chosen();
-    fitting(begun, runs.iter().flat_map(|run| run.open_gates().map(|gate| (gate.to_owned(), format!("run {:#}", run.run)))))
+    fitting(started, runs.iter().flat_map(|run| run.open_gates().map(|gate| (gate.to_owned(), format!("run {:#}", run.run)))))
 }
 
-fn steps(begun: &OsStr) -> Vec<CompletionCandidate> {
+fn steps(started: &OsStr) -> Vec<CompletionCandidate> {
     let runs = chosen();
     let steps = runs.iter().flat_map(|run| run.open.keys().filter_map(|step| Some((step, run.activity(*step)?))));
-    fitting(begun, steps.map(|(step, activity)| (step.0.to_string(), activity.summary.clone())))
+    fitting(started, steps.map(|(step, activity)| (step.0.to_string(), activity.summary.clone())))
 }
 
 fn chosen() -> Vec<OpenRun> {
     let typed = typed();
-    let Some(books) = books(&typed) else { return Vec::new() };
-    let mut runs = books.runs().runs;
+    let Some(journal) = journal(&typed) else { return Vec::new() };
+    let mut runs = journal.runs().runs;
     runs.retain(|run| run.ended.is_none());
-    let named = typed.iter().skip(2).find_map(|word| books.resolve(word).ok());
+    let named = typed.iter().skip(2).find_map(|word| journal.resolve(word).ok());
     runs.retain(|run| named.is_none_or(|named| named == run.run));
     runs
 }
 
-fn contexts(begun: &OsStr) -> Vec<CompletionCandidate> {
+fn contexts(started: &OsStr) -> Vec<CompletionCandidate> {
     let connection = Connection { kubeconfig: value_of(&typed(), "--kubeconfig"), context: None };
-    fitting(begun, connection.contexts().into_iter().map(|name| (name, String::new())))
+    fitting(started, connection.contexts().into_iter().map(|name| (name, String::new())))
 }

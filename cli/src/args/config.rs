@@ -10,13 +10,13 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, ValueEnum as _};
 use serde_json::{Map, Value};
 use windlass_activities::windows::Calendar;
-use windlass_runner::{Failure, Kind, local_time};
+use windlass_runner::{Failure, FailureClass, local_time};
 
 use crate::args::help;
 use crate::files::text_file;
 use crate::live::notify;
+use crate::output::format;
 use crate::output::ui::Format;
-use crate::output::words;
 
 /// The variable that names another file; empty for none.
 const VARIABLE: &str = "WINDLASS_CONFIG";
@@ -110,7 +110,7 @@ pub(crate) static SETTINGS: [Setting; 10] = [
 
 /// A setting that the file has.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Entry {
+pub(crate) struct ConfigEntry {
     pub(crate) setting: &'static Setting,
     pub(crate) values: Vec<String>,
     /// Its line in the file.
@@ -122,7 +122,7 @@ pub(crate) struct Entry {
 pub(crate) struct Config {
     /// Where it is, or would be.
     pub(crate) path: Option<PathBuf>,
-    pub(crate) entries: Vec<Entry>,
+    pub(crate) entries: Vec<ConfigEntry>,
 }
 
 impl Config {
@@ -164,14 +164,14 @@ impl Config {
             };
             let values = texts(&value)
                 .ok_or_else(|| refuse(line, &format!("{key} has no value"), &format!("write it as in: {}", setting.sample())))?;
-            entries.push(Entry { setting, values, line });
+            entries.push(ConfigEntry { setting, values, line });
         }
         let config = Self { path: Some(path.to_owned()), entries };
         config.check().map_err(|(line, fault, next)| refuse(line, &fault, &next))?;
         Ok(config)
     }
 
-    fn entry(&self, key: &str) -> Option<&Entry> {
+    fn entry(&self, key: &str) -> Option<&ConfigEntry> {
         self.entries.iter().find(|entry| entry.setting.key == key)
     }
 
@@ -183,14 +183,14 @@ impl Config {
     fn check(&self) -> Result<(), (usize, String, String)> {
         if let Err(error) = Calendar::from_flags(self.values("window"), self.values("blackout"), local_time::zone_name()) {
             let entry = self.entry("window").or(self.entry("blackout"));
-            let failure = Failure::with_advice(Kind::Usage, &error.to_string(), "docs/windows.md describes the format");
+            let failure = Failure::with_advice(FailureClass::Usage, &error.to_string(), "docs/windows.md describes the format");
             return Err((entry.map_or(1, |entry| entry.line), failure.message, failure.next));
         }
         for entry in &self.entries {
             let Setting { key, .. } = entry.setting;
             let value = entry.values.first().map_or("", String::as_str);
             let is_good = match *key {
-                "expect-hop" | "expect-node" => words::parse_duration(value).is_ok(),
+                "expect-hop" | "expect-node" => format::parse_duration(value).is_ok(),
                 "output" => Format::from_str(value, true).is_ok(),
                 "probes" => self.beside(value).is_file(),
                 BELL => matches!(value, "true" | "false"),
@@ -220,7 +220,7 @@ impl Config {
     }
 
     /// What takes part in a command: its options that were not typed. `has_mirror` says whether the journal knows its mirror already.
-    pub(crate) fn taking_part(&self, matches: &ArgMatches, has_mirror: impl Fn() -> bool) -> Vec<&Entry> {
+    pub(crate) fn applicable(&self, matches: &ArgMatches, has_replica: impl Fn() -> bool) -> Vec<&ConfigEntry> {
         if self.entries.is_empty() {
             return Vec::new();
         }
@@ -237,10 +237,10 @@ impl Config {
             let source = has(long).and_then(|arg| options.value_source(arg.get_id().as_str()));
             matches!(source, Some(ValueSource::CommandLine | ValueSource::EnvVariable))
         };
-        let applies = |entry: &&Entry| {
+        let applies = |entry: &&ConfigEntry| {
             let Some(option) = entry.setting.option else { return false };
             let open = has(option).is_some() && !entry.setting.unless.iter().any(is_typed);
-            open && !(option == "mirror" && has_mirror())
+            open && !(option == "mirror" && has_replica())
         };
         self.entries.iter().filter(applies).collect()
     }
@@ -251,7 +251,7 @@ impl Config {
     }
 
     /// The options that these settings stand for.
-    pub(crate) fn options(&self, entries: &[&Entry]) -> Vec<OsString> {
+    pub(crate) fn options(&self, entries: &[&ConfigEntry]) -> Vec<OsString> {
         let mut options = Vec::new();
         for entry in entries {
             for value in &entry.values {
@@ -387,9 +387,9 @@ mod tests {
     #[test]
     fn what_is_typed_wins_and_a_freeze_stays() {
         let config = parsed("window: Sat 22:00-06:00 UTC\nblackout: 2026-12-24 year end\noutput: json\nmirror: /mnt").unwrap();
-        let check = |line: &str, has_mirror: bool, expect: &str| {
+        let check = |line: &str, has_replica: bool, expect: &str| {
             let matches = help::command().try_get_matches_from(shlex::split(line).unwrap()).unwrap();
-            let entries = config.taking_part(&matches, || has_mirror);
+            let entries = config.applicable(&matches, || has_replica);
             let keys: Vec<&str> = entries.iter().map(|entry| entry.setting.key).collect();
             assert_eq!(keys.join(" "), expect, "{line}");
         };

@@ -1,6 +1,6 @@
 //! Trusting a plan for the cluster is not letting its author run programs here: that is asked for separately, before anything is used.
 
-use windlass_runner::{Failure, Kind, LocalUseApprover, RunnerFuture};
+use windlass_runner::{Failure, FailureClass, LocalUseApprover, RunnerFuture};
 
 use crate::output::ui::Ui;
 use crate::procedure::typed;
@@ -20,21 +20,25 @@ impl LocalConsent {
         if uses.is_empty() {
             return Ok(());
         }
-        ui.insist(&format!("{source} would do this on this machine, as you:"));
+        ui.notice(&format!("{source} would do this on this machine, as you:"));
         ui.page(&essentials::local(uses));
         let digest = blake3::hash(serde_json::Value::from(uses).to_string().as_bytes()).to_hex()[..32].to_owned();
-        if self.allow_local.as_ref() == Some(&digest) || (ui.asks && ui.agrees("Allow this on your machine? [y/N]").await) {
+        if self.allow_local.as_ref() == Some(&digest) || (ui.asks && ui.confirm("Allow this on your machine? [y/N]").await) {
             return Ok(());
         }
         if ui.asks {
             return Err(Failure::new(
-                Kind::NeedsPerson,
+                FailureClass::NeedsPerson,
                 "not allowed: nothing was run, sent or changed",
                 "ask its author about the list above",
             ));
         }
         let command = typed(std::env::args().chain(["--allow-local".to_owned(), digest]));
-        Err(Failure::new(Kind::NeedsPerson, "nothing was run, sent or changed: the list above needs your permission", command))
+        Err(Failure::new(
+            FailureClass::NeedsPerson,
+            "nothing was run, sent or changed: the list above needs your permission",
+            command,
+        ))
     }
 }
 

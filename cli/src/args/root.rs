@@ -3,7 +3,7 @@
 use clap::Parser;
 
 use crate::args::global::Global;
-use crate::commands::Command;
+use crate::commands::CliCommand;
 
 /// Runs cluster maintenance that takes hours or weeks. You can stop it at any moment: `windlass resume` continues at the same step.
 #[derive(Parser)]
@@ -12,7 +12,7 @@ pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) global: Global,
     #[command(subcommand)]
-    pub(crate) command: Command,
+    pub(crate) command: CliCommand,
 }
 
 const EXIT_CODES: &str = "Exit codes: 0 done; 1 the run failed or the cluster did not answer; 2 usage; 3 a person must decide, \

@@ -3,12 +3,12 @@
 use chrono::{DateTime, Days, Local, NaiveDate, NaiveDateTime, NaiveTime, TimeZone as _};
 use windlass_engine::Timestamp;
 
-use crate::output::words;
+use crate::output::format;
 
 /// Reads a moment before `now`: so long ago, a time of today or yesterday, a day, or both; in this machine's zone.
 pub(crate) fn parse(text: &str, now: Timestamp) -> Result<Timestamp, String> {
     let text = text.trim().trim_end_matches("ago").trim();
-    if let Ok(length) = words::parse_duration(text) {
+    if let Ok(length) = format::parse_duration(text) {
         let micros = i64::try_from(length.as_micros()).unwrap_or(i64::MAX);
         return Ok(Timestamp::from_micros(now.as_micros().saturating_sub(micros)));
     }

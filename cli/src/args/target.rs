@@ -1,30 +1,32 @@
 //! The run that a command steers, and the gate or step of it. Where one run is open, it need not be named.
 
 use windlass_engine::RunId;
-use windlass_runner::{Failure, JournalView, Kind};
+use windlass_runner::{Failure, FailureClass, JournalView};
 
 /// What `RUN GATE`, `RUN STEP`, or either word alone means.
 #[derive(PartialEq, Eq, Debug)]
-pub(crate) struct Target {
+pub(crate) struct RequestTarget {
     pub(crate) run: RunId,
     pub(crate) part: Option<String>,
 }
 
-impl Target {
+impl RequestTarget {
     /// Reads one or two words. One that names no run is a part of the only open run.
-    pub(crate) fn of(books: &JournalView, first: Option<&str>, second: Option<&str>) -> Result<Self, Failure> {
+    pub(crate) fn of(journal: &JournalView, first: Option<&str>, second: Option<&str>) -> Result<Self, Failure> {
         let Some(word) = first.filter(|_| second.is_none()) else {
-            return Ok(Self { run: books.resolve_or_open(first)?, part: second.map(str::to_owned) });
+            return Ok(Self { run: journal.resolve_or_open(first)?, part: second.map(str::to_owned) });
         };
-        match books.resolve(word) {
-            Err(failure) if failure.kind == Kind::NotFound => Ok(Self { run: books.only_open()?, part: Some(word.to_owned()) }),
+        match journal.resolve(word) {
+            Err(failure) if failure.kind == FailureClass::NotFound => {
+                Ok(Self { run: journal.only_open()?, part: Some(word.to_owned()) })
+            }
             found => Ok(Self { run: found?, part: None }),
         }
     }
 
     /// As [`of`](Self::of), where a step must be named.
-    pub(crate) fn step(books: &JournalView, first: &str, second: Option<&str>) -> Result<(RunId, String), Failure> {
-        let Self { run, part } = Self::of(books, Some(first), second)?;
+    pub(crate) fn step(journal: &JournalView, first: &str, second: Option<&str>) -> Result<(RunId, String), Failure> {
+        let Self { run, part } = Self::of(journal, Some(first), second)?;
         let step = part.ok_or_else(|| {
             Failure::usage("no step is named", format!("`windlass status {run:#}` shows the open steps and their numbers"))
         })?;

@@ -109,7 +109,7 @@ fn takes_next(option: &Arg, word: &str) -> bool {
 pub(crate) fn failure(error: &clap::Error, words: &[String]) -> Failure {
     let mut root = help::command();
     root.build();
-    let typed = Typed { path: path(&root, words), words };
+    let typed = PartialCommand { path: path(&root, words), words };
     let context = |kind| match error.get(kind) {
         Some(ContextValue::String(text)) => Some(text.clone()),
         Some(ContextValue::Strings(texts)) => texts.first().cloned(),
@@ -151,12 +151,12 @@ fn path<'a>(root: &'a Command, words: &[String]) -> Vec<&'a Command> {
 }
 
 /// A command line as far as it was understood.
-struct Typed<'a> {
+struct PartialCommand<'a> {
     path: Vec<&'a Command>,
     words: &'a [String],
 }
 
-impl<'a> Typed<'a> {
+impl<'a> PartialCommand<'a> {
     fn here(&self) -> &'a Command {
         self.path[self.path.len() - 1]
     }
@@ -232,8 +232,8 @@ impl<'a> Typed<'a> {
 fn closest<'a>(word: &str, names: &[&'a str]) -> Option<&'a str> {
     let word = word.to_lowercase();
     let slips = |name: &str| {
-        let begun = word.len() >= 3 && name.starts_with(&word);
-        if begun { 0 } else { strsim::damerau_levenshtein(&word, name) }
+        let started = word.len() >= 3 && name.starts_with(&word);
+        if started { 0 } else { strsim::damerau_levenshtein(&word, name) }
     };
     let ranked = names.iter().map(|name| (slips(name), !READING.contains(name), *name));
     ranked.min().filter(|(slips, ..)| slips * 3 <= word.len()).map(|(.., name)| name)

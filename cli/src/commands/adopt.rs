@@ -58,7 +58,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 fn print_next(app: &App, runs: &[RunId], paused: usize) -> Exit {
     for run in runs {
         let unpause = if paused > 0 { format!("`windlass unpause {run:#} --reason '…'`, then ") } else { String::new() };
-        app.ui.talk(&format!("next: {unpause}`windlass resume {run:#}`"));
+        app.ui.info(&format!("next: {unpause}`windlass resume {run:#}`"));
     }
     if paused > 0 { Exit::NeedsPerson } else { Exit::Done }
 }

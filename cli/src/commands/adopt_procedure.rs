@@ -3,7 +3,7 @@
 use crate::app::App;
 use crate::commands::start::{self, Consent};
 use crate::exit::Outcome;
-use crate::procedure::Begun;
+use crate::procedure::ManualProcedure;
 
 /// Continue a network migration that was started by hand, without windlass.
 ///
@@ -14,7 +14,7 @@ use crate::procedure::Begun;
 #[command(subcommand_value_name = "WORKFLOW", subcommand_help_heading = "Workflows", disable_help_subcommand = true)]
 pub(crate) struct Args {
     #[command(subcommand)]
-    workflow: Begun,
+    workflow: ManualProcedure,
     #[command(flatten)]
     consent: Consent,
 }

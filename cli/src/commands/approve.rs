@@ -4,10 +4,10 @@ use windlass_cluster::shell::quote;
 use windlass_engine::RunId;
 use windlass_engine::control::{What, text_digest};
 use windlass_engine::view::GateView;
-use windlass_runner::{Failure, JournalView, Kind, local_time, user_request};
+use windlass_runner::{Failure, FailureClass, JournalView, local_time, user_request};
 
 use crate::app::App;
-use crate::args::target::Target;
+use crate::args::target::RequestTarget;
 use crate::exit::{Exit, Outcome};
 use crate::output::printable::quoted;
 use crate::steer;
@@ -33,12 +33,12 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let books = app.runner.view()?;
-    let Target { run, part } = Target::of(&books, args.run.as_deref(), args.gate.as_deref())?;
+    let journal = app.runner.view()?;
+    let RequestTarget { run, part } = RequestTarget::of(&journal, args.run.as_deref(), args.gate.as_deref())?;
     if let Some(named) = &args.plan {
-        same_plan(&books, run, named)?;
+        same_plan(&journal, run, named)?;
     }
-    let view = books.run(run)?.view;
+    let view = journal.run(run)?.view;
     let gate = match &part {
         Some(gate) => gate.clone(),
         None => only_gate(run, view.open_gates(), "approve")?.name.clone(),
@@ -48,9 +48,9 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let shown = text.as_deref().map(text_digest);
     if let (Some(text), Some(digest)) = (&text, &shown) {
         for line in &quoted(&local_time::local_times(text)) {
-            app.ui.talk(line);
+            app.ui.info(line);
         }
-        app.ui.talk(&format!("digest {digest}"));
+        app.ui.info(&format!("digest {digest}"));
     }
     if part.is_none() && args.digest.is_none() {
         // Nobody has read what was not named.
@@ -62,7 +62,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let seen = args.digest.map(|digest| digest.trim().to_ascii_lowercase()).or(shown);
     let what = What::Approve { gate: gate.clone(), in_advance: false, seen, plan: args.plan };
     let delivery = app.runner.send(user_request(run, args.reason, what), &app.clock()).await?;
-    app.ui.talk(&format!("run {run:#}: gate {gate} approved"));
+    app.ui.info(&format!("run {run:#}: gate {gate} approved"));
     steer::print_next(app, run, delivery);
     Ok(Exit::Done)
 }
@@ -87,17 +87,17 @@ pub(super) fn only_gate<'a>(run: RunId, open: impl Iterator<Item = &'a GateView>
 /// Asks before something that was not named in full. Without a terminal only the full command does it.
 pub(super) async fn confirms(app: &App, question: &str, command: String) -> Result<bool, Failure> {
     if !app.ui.asks {
-        return Err(Failure::new(Kind::NeedsPerson, "nothing was changed: there is no terminal to confirm on", command));
+        return Err(Failure::new(FailureClass::NeedsPerson, "nothing was changed: there is no terminal to confirm on", command));
     }
-    let agreed = app.ui.agrees(question).await;
+    let agreed = app.ui.confirm(question).await;
     if !agreed {
-        app.ui.talk("nothing was changed");
+        app.ui.info("nothing was changed");
     }
     Ok(agreed)
 }
 
-fn same_plan(books: &JournalView, run: RunId, named: &str) -> Result<(), Failure> {
-    match books.plan_of(run) {
+fn same_plan(journal: &JournalView, run: RunId, named: &str) -> Result<(), Failure> {
+    match journal.plan_of(run) {
         Some(plan) if plan.digest == named => Ok(()),
         Some(plan) => Err(Failure::usage(
             format!("run {run:#} follows plan {}, not {named}", plan.digest),

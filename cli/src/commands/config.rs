@@ -19,11 +19,11 @@ use crate::render::columns::columns;
 #[command(disable_help_subcommand = true)]
 pub(crate) struct Args {
     #[command(subcommand)]
-    action: Option<Action>,
+    action: Option<ConfigAction>,
 }
 
 #[derive(clap::Subcommand)]
-enum Action {
+enum ConfigAction {
     /// Write a config file with every setting, commented out
     Init,
 }
@@ -34,7 +34,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         Failure::usage("there is no path for a config file", "name a file in the environment: WINDLASS_CONFIG=FILE")
     })?;
     match args.action {
-        Some(Action::Init) => init(app, path)?,
+        Some(ConfigAction::Init) => init(app, path)?,
         None => show(app, &config, path)?,
     }
     Ok(Exit::Done)
@@ -52,7 +52,7 @@ fn init(app: &App, path: &Path) -> Result<(), Failure> {
         Failure::io("writing", path, &error)
     })?;
     file.write_all(template().as_bytes()).map_err(|error| Failure::io("writing", path, &error))?;
-    app.ui.talk(&format!("{} has every setting, commented out; edit it, then check it with `windlass config`", path.display()));
+    app.ui.info(&format!("{} has every setting, commented out; edit it, then check it with `windlass config`", path.display()));
     Ok(())
 }
 
@@ -76,7 +76,7 @@ fn show(app: &App, config: &Config, path: &Path) -> Result<(), Failure> {
     }
     app.ui.data(&format!("{}\n\n{}", path.display(), columns(&rows, app.ui.out_width())))?;
     if !path.exists() {
-        app.ui.talk("this file does not exist yet; `windlass config init` creates it");
+        app.ui.info("this file does not exist yet; `windlass config init` creates it");
     }
     Ok(())
 }

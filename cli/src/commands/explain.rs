@@ -4,7 +4,7 @@ use serde_json::json;
 use windlass_runner::LATEST;
 
 use crate::app::App;
-use crate::commands::status::Found;
+use crate::commands::status::StatusSources;
 use crate::exit::Outcome;
 use crate::output::ui::Format;
 use crate::render::explain::explain;
@@ -18,14 +18,14 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let found = Found::look(app, &args.run).await?;
+    let found = StatusSources::load(app, &args.run).await?;
     let width = app.ui.out_width().filter(|_| app.ui.format == Format::Table);
-    let answer = explain(&found.standing(), width);
+    let answer = explain(&found.details(), width);
     match app.ui.format {
         Format::Table => {
             let page = answer.text(width);
             app.ui.data(&page)?;
-            app.ui.keep_in_sight(&page, &answer.headline)?;
+            app.ui.repeat_headline(&page, &answer.headline)?;
         }
         Format::Json | Format::Yaml => {
             let evidence: Vec<&str> = answer.evidence.iter().flat_map(|item| item.lines()).collect();

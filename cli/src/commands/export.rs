@@ -8,14 +8,14 @@ use windlass_cluster::shell::quote;
 use windlass_engine::RunId;
 use windlass_engine::archive::{Export, ExportError, Exported, Redactor, export};
 use windlass_engine::journal::{JournalReader, refuse_newer};
-use windlass_runner::{Failure, JournalView, Kind, no_such_run};
+use windlass_runner::{Failure, FailureClass, JournalView, no_such_run};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::SigningKey;
 use crate::files::text_file;
+use crate::output::format;
 use crate::output::ui::Ui;
-use crate::output::words;
 
 /// Export a run's history to a signed file that anyone can verify: JSON lines, signed with this journal's key.
 ///
@@ -40,20 +40,20 @@ pub(crate) struct Args {
 
 pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     let dir = app.journal()?;
-    let books = JournalView::open(&dir)?;
-    let run = books.resolve(&args.run)?;
+    let journal = JournalView::open(&dir)?;
+    let run = journal.resolve(&args.run)?;
     // What begins behind damage is not there for us.
-    books.records_of(run).next().ok_or_else(|| no_such_run(&args.run))??;
+    journal.records_of(run).next().ok_or_else(|| no_such_run(&args.run))??;
     let listed = args.redact_file.as_deref().map(|path| text_file::read(path, "the values to redact")).transpose()?;
     let listed = listed.iter().flat_map(|text| text.lines()).map(str::trim).filter(|line| !line.is_empty());
     let named: Vec<String> = args.redact.iter().cloned().chain(listed.map(str::to_owned)).collect();
     let redactor = if args.no_redact { None } else { Some(Redactor::new(&named).map_err(|e| refused(e, None))?) };
-    let source = Source { reader: JournalReader::open(&dir)?, run, key: key_of(&dir)? };
+    let source = ExportSource { reader: JournalReader::open(&dir)?, run, key: key_of(&dir)? };
     let Some(path) = &args.file else {
         let exported = source.write(redactor, &mut Stdout(&app.ui)).map_err(|e| refused(e, None))?;
         return conclude(exported);
     };
-    let mut file = beside(path)?;
+    let mut file = temp_file_beside(path)?;
     let exported = source.write(redactor, &mut file).map_err(|e| refused(e, Some(path)))?;
     publish(file, path)?;
     let redacted = match exported.redacted {
@@ -61,8 +61,8 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         some => format!(", {some} of them redacted"),
     };
     let events = usize::try_from(exported.events).unwrap_or(usize::MAX);
-    app.ui.talk(&format!("{} written to {}{redacted}", words::count(events, "event"), path.display()));
-    app.ui.talk(&format!(
+    app.ui.info(&format!("{} written to {}{redacted}", format::count(events, "event"), path.display()));
+    app.ui.info(&format!(
         "`windlass verify {} --signer {}` checks it on any machine",
         quote(path.display()),
         source.key.public()
@@ -80,13 +80,13 @@ fn key_of(dir: &Path) -> Result<SigningKey, Failure> {
 }
 
 /// A run in its journal, and the key that vouches for what is written of it.
-struct Source {
+struct ExportSource {
     reader: JournalReader,
     run: RunId,
     key: SigningKey,
 }
 
-impl Source {
+impl ExportSource {
     fn write(&self, redactor: Option<Redactor>, out: &mut dyn Write) -> Result<Exported, ExportError> {
         let sign = |bytes: &[u8]| self.key.sign(bytes);
         let (build, key) = (env!("CARGO_PKG_VERSION"), self.key.public());
@@ -95,7 +95,7 @@ impl Source {
 }
 
 /// A file that only its owner can read, in the folder in which it shall have its name.
-fn beside(path: &Path) -> Result<NamedTempFile, Failure> {
+fn temp_file_beside(path: &Path) -> Result<NamedTempFile, Failure> {
     if path.exists() {
         return Err(exists(path));
     }
@@ -130,7 +130,7 @@ fn refused(error: ExportError, path: Option<&Path>) -> Failure {
             Failure::usage(error.to_string(), "use a longer TEXT, or --no-redact and keep the file private")
         }
         ExportError::Redaction(_) => Failure::usage(error.to_string(), "give --redact a value"),
-        ExportError::Unwritable { .. } => Failure::new(Kind::Failed, error.to_string(), "windlass verify"),
+        ExportError::Unwritable { .. } => Failure::new(FailureClass::Failed, error.to_string(), "windlass verify"),
     }
 }
 

@@ -13,10 +13,10 @@ use windlass_runner::{Failure, JournalView, LATEST, no_such_run};
 use crate::app::App;
 use crate::args::since;
 use crate::exit::{Exit, Outcome};
-use crate::files::archive_file::{self, Trust};
+use crate::files::archive_file::{self, ExportTrust};
 use crate::output::ui::{Format, Ui};
 use crate::render::history::Flattener;
-use crate::render::logbook::{Entry, Logbook};
+use crate::render::logbook::{LogEntry, Logbook};
 
 /// Show what happened in a run: one line per event, or with `-o json` one object per line.
 #[derive(clap::Args)]
@@ -39,7 +39,7 @@ pub(crate) struct Args {
 }
 
 /// How soon a record of a worker that does not answer is seen.
-const LOOK_AGAIN: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let since = args.since.as_ref().map(|text| since::parse(text, app.clock().now())).transpose();
@@ -49,11 +49,11 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     if file.is_file() {
         return print_file(app, file, printer);
     }
-    let books = app.runner.view()?;
-    let run = books.resolve(&args.run)?;
-    let mut records = books.records_of(run);
+    let journal = app.runner.view()?;
+    let run = journal.resolve(&args.run)?;
+    let mut records = journal.records_of(run);
     let mut ended = None;
-    let mut news = News::default();
+    let mut news = WorkerWatch::default();
     // What a worker recorded before it stopped is read before that is said.
     let mut is_driven = true;
     loop {
@@ -72,12 +72,12 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             return Ok(Exit::Done);
         }
         if !is_driven {
-            app.ui.talk(&format!("run {run:#} is not running"));
-            app.ui.talk(&format!("next: windlass resume {run:#}"));
+            app.ui.info(&format!("run {run:#} is not running"));
+            app.ui.info(&format!("next: windlass resume {run:#}"));
             return Ok(Exit::NeedsPerson);
         }
         tokio::select! {
-            driven = news.wait(&books) => is_driven = driven,
+            driven = news.wait(&journal) => is_driven = driven,
             _ = tokio::signal::ctrl_c() => return Ok(Exit::Done),
         }
     }
@@ -90,9 +90,9 @@ fn print_file(app: &App, file: &Path, mut printer: Printer) -> Outcome {
         printer.print(&app.ui, record)?;
     }
     printer.catch_up(&app.ui)?;
-    if Trust::of(app, &archive, &[]) != Ok(Trust::Ours) {
+    if ExportTrust::of(app, &archive, &[]) != Ok(ExportTrust::Ours) {
         let file = quote(file.display());
-        app.ui.insist(&format!(
+        app.ui.notice(&format!(
             "warning: this file is not signed with your key; check it with `windlass verify {file} --signer KEY`"
         ));
     }
@@ -101,24 +101,24 @@ fn print_file(app: &App, file: &Path, mut printer: Printer) -> Outcome {
 
 /// Wakes when a worker has done something.
 #[derive(Default)]
-struct News {
+struct WorkerWatch {
     watch: Option<Watch>,
 }
 
-impl News {
+impl WorkerWatch {
     /// Waits for news; `false` if there is no worker that could have any.
-    async fn wait(&mut self, books: &JournalView) -> bool {
+    async fn wait(&mut self, journal: &JournalView) -> bool {
         if let Some(watch) = &mut self.watch {
-            match tokio::time::timeout(LOOK_AGAIN, watch.next()).await {
+            match tokio::time::timeout(POLL_INTERVAL, watch.next()).await {
                 Ok(Ok(Some(_))) | Err(_) => {}
                 Ok(Ok(None) | Err(_)) => self.watch = None,
             }
             return true;
         }
-        let Ok(remote) = Remote::connect(&books.dir).await else { return false };
+        let Ok(remote) = Remote::connect(&journal.dir).await else { return false };
         self.watch = remote.watch().await.ok();
         if self.watch.is_none() {
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         true
     }
@@ -129,7 +129,7 @@ struct Printer {
     form: Form,
     since: Option<Timestamp>,
     /// The last ones, while it is not known yet which are the last.
-    kept: Option<(usize, VecDeque<Said>)>,
+    kept: Option<(usize, VecDeque<RenderedRecord>)>,
 }
 
 enum Form {
@@ -138,8 +138,8 @@ enum Form {
 }
 
 /// What a record says, in the form that was asked for.
-enum Said {
-    Entry(Entry),
+enum RenderedRecord {
+    LogEntry(LogEntry),
     Object(Value),
 }
 
@@ -155,8 +155,8 @@ impl Printer {
     fn print(&mut self, ui: &Ui, record: &Record) -> Result<(), Failure> {
         // What is not printed is needed, too, to name what follows.
         let said = match &mut self.form {
-            Form::Logbook(logbook) => logbook.entry(record).map(Said::Entry),
-            Form::Objects(flattener) => Some(Said::Object(flattener.object(record))),
+            Form::Logbook(logbook) => logbook.entry(record).map(RenderedRecord::LogEntry),
+            Form::Objects(flattener) => Some(RenderedRecord::Object(flattener.object(record))),
         };
         let Some(said) = said.filter(|_| self.since.is_none_or(|since| record.at >= since)) else { return Ok(()) };
         let Some((lines, kept)) = &mut self.kept else { return self.write(ui, said) };
@@ -173,16 +173,16 @@ impl Printer {
         kept.into_iter().try_for_each(|said| self.write(ui, said))
     }
 
-    fn write(&mut self, ui: &Ui, said: Said) -> Result<(), Failure> {
+    fn write(&mut self, ui: &Ui, said: RenderedRecord) -> Result<(), Failure> {
         match (said, &mut self.form) {
-            (Said::Entry(entry), Form::Logbook(logbook)) => ui.styled(&logbook.dated(entry)),
-            (Said::Object(object), _) if ui.format == Format::Yaml => {
+            (RenderedRecord::LogEntry(entry), Form::Logbook(logbook)) => ui.styled(&logbook.dated(entry)),
+            (RenderedRecord::Object(object), _) if ui.format == Format::Yaml => {
                 ui.data("---\n")?;
                 ui.yaml(&object)
             }
-            (Said::Object(object), _) => ui.exact(&format!("{object}\n")),
+            (RenderedRecord::Object(object), _) => ui.exact(&format!("{object}\n")),
             // Entries come from a logbook only.
-            (Said::Entry(_), Form::Objects(_)) => Ok(()),
+            (RenderedRecord::LogEntry(_), Form::Objects(_)) => Ok(()),
         }
     }
 }

@@ -7,8 +7,8 @@ use windlass_runner::Failure;
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::files::archive_file::{self, Trust};
-use crate::output::words;
+use crate::files::archive_file::{self, ExportTrust};
+use crate::output::format;
 
 /// Import the exported history of a finished run. It must be complete, unredacted and signed with a known key.
 #[derive(clap::Args)]
@@ -26,9 +26,9 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     refuse(app, args, &archive)?;
     let run = archive.run;
     match app.runner.import(&args.file, run, records, &app.clock())? {
-        0 => app.ui.talk(&format!("run {run:#} is already in this journal")),
+        0 => app.ui.info(&format!("run {run:#} is already in this journal")),
         new => {
-            app.ui.talk(&format!("run {run:#}: {} imported; `windlass history {run:#}` shows them", words::count(new, "event")));
+            app.ui.info(&format!("run {run:#}: {} imported; `windlass history {run:#}` shows them", format::count(new, "event")));
         }
     }
     Ok(Exit::Done)
@@ -37,7 +37,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
 /// Only what is proven, whole and over may become part of a journal.
 fn refuse(app: &App, args: &Args, archive: &Archive) -> Result<(), Failure> {
     let name = args.file.display();
-    Trust::of(app, archive, &args.signer)?.demand(&args.file, archive, "import")?;
+    ExportTrust::of(app, archive, &args.signer)?.demand(&args.file, archive, "import")?;
     if let Some(damage) = &archive.damage {
         let message = format!("{name} is incomplete, its journal was damaged: {damage}");
         return Err(Failure::usage(message, "export it again from an undamaged copy of that journal"));

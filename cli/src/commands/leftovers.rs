@@ -18,10 +18,10 @@ pub(crate) fn run(app: &App, _: &Args) -> Outcome {
     let (leftovers, damage) = if matches!(JournalReader::open(&dir), Err(JournalError::Missing { .. })) {
         (Vec::new(), None)
     } else {
-        let books = JournalView::open(&dir)?;
-        let mut read = books.runs();
+        let journal = JournalView::open(&dir)?;
+        let mut read = journal.runs();
         if read.runs.iter().any(|run| run.ended.is_some() && !run.held.is_empty()) {
-            forget_taken_over(&books, &mut read.runs);
+            forget_taken_over(&journal, &mut read.runs);
         }
         (read.runs.iter().flat_map(Leftover::of_run).collect(), read.damage)
     };
@@ -30,7 +30,7 @@ pub(crate) fn run(app: &App, _: &Args) -> Outcome {
         Format::Json | Format::Yaml => app.ui.value(&leftovers)?,
     }
     if leftovers.is_empty() && damage.is_none() {
-        app.ui.talk("no temporary changes are left");
+        app.ui.info("no temporary changes are left");
     }
     match damage {
         Some(damage) => Err(damage.into()),
@@ -39,8 +39,8 @@ pub(crate) fn run(app: &App, _: &Args) -> Outcome {
 }
 
 /// What an ended run left and a later one took over is that one's to revert.
-fn forget_taken_over(books: &JournalView, runs: &mut [OpenRun]) {
-    let holders = books.last_holders(runs);
+fn forget_taken_over(journal: &JournalView, runs: &mut [OpenRun]) {
+    let holders = journal.last_holders(runs);
     for run in runs.iter_mut().filter(|run| run.ended.is_some()) {
         let (id, cluster) = (run.run, run.cluster.clone());
         run.held.retain(|key, _| holders.get(&(cluster.clone(), key.clone())) == Some(&id));

@@ -40,18 +40,18 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         if app.ui.format != Format::Table {
             app.ui.value(&Vec::<Item>::new())?;
         }
-        app.ui.talk(&format!("there is no journal at {} yet; `windlass start` creates one", dir.display()));
+        app.ui.info(&format!("there is no journal at {} yet; `windlass start` creates one", dir.display()));
         return Ok(Exit::Done);
     }
-    let books = JournalView::open(&dir)?;
+    let journal = JournalView::open(&dir)?;
     if args.watch {
-        return watch(app, args, &books).await;
+        return watch(app, args, &journal).await;
     }
-    let list = List::read(app, args, &books).await;
+    let list = RunList::read(app, args, &journal).await;
     match app.ui.format {
         Format::Table => {
             app.ui.data(&list.table(app.ui.out_width()))?;
-            list.notes().iter().for_each(|note| app.ui.talk(note));
+            list.notes().iter().for_each(|note| app.ui.info(note));
         }
         Format::Json | Format::Yaml => app.ui.value(&list.rows())?,
     }
@@ -62,11 +62,11 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 }
 
 /// Prints the list again whenever it changes, in place on a terminal.
-async fn watch(app: &App, args: &Args, books: &JournalView) -> Outcome {
+async fn watch(app: &App, args: &Args, journal: &JournalView) -> Outcome {
     let mut screen = (app.ui.format == Format::Table && app.ui.draws && app.ui.out_width().is_some()).then(Screen::new);
     let mut printed = String::new();
     loop {
-        let list = List::read(app, args, books).await;
+        let list = RunList::read(app, args, journal).await;
         let text = match app.ui.format {
             Format::Table => list.table(app.ui.out_width()),
             Format::Json | Format::Yaml => serde_json::to_string(&list.rows()).unwrap_or_default(),
@@ -96,20 +96,20 @@ async fn watch(app: &App, args: &Args, books: &JournalView) -> Outcome {
 }
 
 /// The runs that are shown.
-struct List {
+struct RunList {
     read: ReadRuns,
     worker: Option<LockOwner>,
     folded: usize,
 }
 
-impl List {
-    async fn read(app: &App, args: &Args, books: &JournalView) -> Self {
-        let mut read = books.runs();
+impl RunList {
+    async fn read(app: &App, args: &Args, journal: &JournalView) -> Self {
+        let mut read = journal.runs();
         read.runs.retain(|run| !args.open || run.ended.is_none());
         // Programs and files get everything.
         let folds = !args.all && app.ui.format == Format::Table && app.ui.out_width().is_some();
         let folded = if folds { fold(&mut read.runs, RECENT) } else { 0 };
-        Self { read, worker: books.worker().await, folded }
+        Self { read, worker: journal.worker().await, folded }
     }
 
     fn table(&self, width: Option<usize>) -> String {

@@ -5,7 +5,7 @@ use windlass_engine::control::What;
 use windlass_runner::Failure;
 
 use crate::app::App;
-use crate::args::target::Target;
+use crate::args::target::RequestTarget;
 use crate::exit::Outcome;
 use crate::steer;
 
@@ -32,7 +32,7 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let output = args.result.as_deref().map(json).transpose()?;
-    let (run, step) = Target::step(&app.runner.view()?, &args.run, args.step.as_deref())?;
+    let (run, step) = RequestTarget::step(&app.runner.view()?, &args.run, args.step.as_deref())?;
     let done = format!("step {step} marked as done");
     let what = What::MarkDone { step, evidence: args.evidence, output };
     steer::send(app, run, Some(args.reason), what, &done).await

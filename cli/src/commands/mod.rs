@@ -43,7 +43,7 @@ use crate::exit::Outcome;
 
 /// The commands. `help.rs` groups them.
 #[derive(Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum CliCommand {
     /// Check what could stop a workflow; change nothing
     Preflight(preflight::Args),
     /// Show what a workflow would do; change nothing
@@ -117,7 +117,7 @@ pub(crate) enum Command {
     Version,
 }
 
-impl Command {
+impl CliCommand {
     /// Whether it makes a plan, which defaults of the config file are part of.
     pub(crate) const fn plans(&self) -> bool {
         matches!(self, Self::Preflight(_) | Self::Plan(_) | Self::Start(_) | Self::AdoptProcedure(_) | Self::Rehearse(_))

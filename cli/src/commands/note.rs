@@ -4,7 +4,7 @@ use windlass_engine::control::What;
 use windlass_runner::Failure;
 
 use crate::app::App;
-use crate::args::target::Target;
+use crate::args::target::RequestTarget;
 use crate::exit::Outcome;
 use crate::steer;
 
@@ -21,7 +21,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let Target { run, part } = Target::of(&app.runner.view()?, Some(&args.run), args.text.as_deref())?;
+    let RequestTarget { run, part } = RequestTarget::of(&app.runner.view()?, Some(&args.run), args.text.as_deref())?;
     let text = part.ok_or_else(|| Failure::usage("the note has no text", format!("windlass note {run:#} '…'")))?;
     steer::send(app, run, None, What::Note { text }, "note added").await
 }

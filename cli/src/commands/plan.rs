@@ -4,15 +4,15 @@ use std::path::PathBuf;
 
 use windlass_cluster::shell::quote;
 use windlass_engine::journal::refuse_newer;
-use windlass_runner::{BlockingRun, Failure, Kind, PreparedRun, current_user};
+use windlass_runner::{BlockingRun, Failure, FailureClass, PreparedRun, current_user};
 use windlass_workflows::PlanFile;
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::{self, SigningKey};
-use crate::output::progress::Reading;
+use crate::output::format;
+use crate::output::progress::ReadProgress;
 use crate::output::ui::Format;
-use crate::output::words;
 use crate::procedure::Procedure;
 use crate::render;
 use crate::render::plan::Layout;
@@ -35,7 +35,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let valid = words::parse_duration(&args.valid).map_err(|e| Failure::usage(e, "write it as in: --valid 7d"))?;
+    let valid = format::parse_duration(&args.valid).map_err(|e| Failure::usage(e, "write it as in: --valid 7d"))?;
     if args.out.is_some() {
         // The key that signs the file lies beside the journal.
         refuse_newer(&app.journal()?)?;
@@ -47,7 +47,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         Some(open) => open.explains(failure),
         None => failure,
     };
-    let reading = Reading::of(planner.cluster(), &app.ui);
+    let reading = ReadProgress::of(planner.cluster(), &app.ui);
     let prepared = args.workflow.prepare(&planner).await.map_err(explained)?;
     drop(reading);
     let PreparedRun { plan, outline, .. } = &prepared;
@@ -69,13 +69,13 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         let file = PlanFile::new(prepared.plan.clone(), &prepared.input, current_user(), planner.now(), valid);
         plan_file::write(file, path, &key)?;
         let path = quote(path.display());
-        app.ui.talk(&format!("plan {} is in {path}, signed with your key {}", prepared.plan.digest, key.public()));
-        app.ui.talk("A colleague starts it with --signer KEY. Send that key separately from the file.");
-        app.ui.talk(&format!("next: windlass start --plan {path}"));
+        app.ui.info(&format!("plan {} is in {path}, signed with your key {}", prepared.plan.digest, key.public()));
+        app.ui.info("A colleague starts it with --signer KEY. Send that key separately from the file.");
+        app.ui.info(&format!("next: windlass start --plan {path}"));
     }
     Ok(Exit::Done)
 }
 
 fn unwritable(error: &serde_json::Error) -> Failure {
-    Failure::new(Kind::Failed, format!("the plan can't be written as JSON: {error}"), "leave out -o")
+    Failure::new(FailureClass::Failed, format!("the plan can't be written as JSON: {error}"), "leave out -o")
 }

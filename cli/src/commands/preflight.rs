@@ -1,13 +1,13 @@
 //! `windlass preflight`
 
 use windlass_activities::preflight::PreflightReport;
-use windlass_runner::{Failure, Kind};
+use windlass_runner::{Failure, FailureClass};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::output::progress::Reading;
+use crate::output::format;
+use crate::output::progress::ReadProgress;
 use crate::output::ui::Format;
-use crate::output::words;
 use crate::procedure::Procedure;
 use crate::render;
 
@@ -21,7 +21,7 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let (planner, open) = app.planner().await?;
-    let reading = Reading::of(planner.cluster(), &app.ui);
+    let reading = ReadProgress::of(planner.cluster(), &app.ui);
     let mut report = planner.preflight(args.workflow.input()?).await?;
     drop(reading);
     if let Some(open) = &open {
@@ -37,7 +37,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 /// The failed checks, by the names that `--accept-check` takes.
 fn blocked(report: &PreflightReport) -> Option<Failure> {
     let ids: Vec<&str> = report.blockers().map(|check| check.id.as_str()).collect();
-    let message = format!("{} failed: {}", words::count(ids.len(), "check"), ids.join(", "));
+    let message = format!("{} failed: {}", format::count(ids.len(), "check"), ids.join(", "));
     let next = "follow the advice under each, then run preflight again (--accept-check CHECK --reason TEXT accepts one)";
-    (!ids.is_empty()).then(|| Failure::new(Kind::Failed, message, next))
+    (!ids.is_empty()).then(|| Failure::new(FailureClass::Failed, message, next))
 }

@@ -129,10 +129,10 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         purpose != Purpose::Hosts && !args.wants(purpose) && roles.iter().any(|(known, _)| *known == purpose)
     };
     for option in With::value_variants().iter().filter(is_left_out).filter_map(With::to_possible_value) {
-        app.ui.talk(&format!("not included: --with {}", option.get_name()));
+        app.ui.info(&format!("not included: --with {}", option.get_name()));
     }
     if grantees.is_empty() {
-        app.ui.talk("these roles are not bound yet; add the bindings with --to-user, --to-group or --to-serviceaccount");
+        app.ui.info("these roles are not bound yet; add the bindings with --to-user, --to-group or --to-serviceaccount");
     }
     Ok(Exit::Done)
 }

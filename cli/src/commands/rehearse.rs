@@ -13,12 +13,12 @@ use windlass_workflows::Plan;
 
 use crate::app::{App, new_runner};
 use crate::exit::{Exit, Outcome};
-use crate::live::Stage;
+use crate::live::LiveView;
 use crate::live::drive::{DriveOutcome, gate_policy, show};
 use crate::output::ui::Format;
 use crate::procedure::Procedure;
 use crate::render::plan::{self, Layout};
-use crate::render::rehearsal::{Before, Rehearsal};
+use crate::render::rehearsal::{Rehearsal, RehearsalBaseline};
 use crate::simulation::{self, ShapeArgs, SimulatedTime, cloud_access};
 
 /// Run a workflow on a simulated cluster: the real workflow, engine and journal, in seconds.
@@ -46,7 +46,7 @@ pub(crate) async fn run(app: &App, mut args: Args) -> Outcome {
     }
     let speed = simulation::checked_speed(args.speed.unwrap_or(1.0))?;
     let planned = args.shape.plan(|shape| args.workflow.suit(shape))?;
-    planned.say_notes(&app.ui);
+    planned.print_notes(&app.ui);
     args.workflow.for_cluster_at(&planned.shape.version);
     let clock = SimClock::new(planned.epoch, speed);
     let sim = planned.start_settled(clock).await?;
@@ -55,11 +55,11 @@ pub(crate) async fn run(app: &App, mut args: Args) -> Outcome {
     let settings = Settings::simulated(clock.clone()).with_cloud(cloud_access(&sim));
     let dir = journal_dir(app)?;
     let starter = new_runner(&app.ui, Some(dir.clone())).rehearsal_starter(client, settings, args.shape.seed()).await?;
-    let baseline = Before::of(&sim);
+    let baseline = RehearsalBaseline::of(&sim);
     let prepared = args.workflow.prepare(starter.planner()).await?;
     prepared.refuse_blocked()?;
     let log = if args.speed.is_none() && !app.ui.draws && !app.ui.verbose() { " (-v prints the log)" } else { "" };
-    app.ui.talk(&format!("rehearsing {} on a simulated cluster{log}", args.workflow.name()));
+    app.ui.info(&format!("rehearsing {} on a simulated cluster{log}", args.workflow.name()));
     let options = StartOptions {
         shown: plan::text(&prepared.plan, &prepared.outline, Layout::default()),
         approvals: prepared.approvals(!args.ask, &[])?,
@@ -74,11 +74,11 @@ async fn rehearse(app: &App, args: &Args, session: Session, dir: &Path) -> Resul
     let mut ui = app.ui.clone();
     ui.asks = ui.asks && args.ask;
     let gates = if args.ask { gate_policy(&ui) } else { GatePolicy::AutoApprove };
-    let mut stage = Stage::new(&ui, dir, session.clock().clone(), session.only_run());
+    let mut live = LiveView::new(&ui, dir, session.clock().clone(), session.only_run());
     if args.speed.is_none() {
-        stage = stage.jumping();
+        live = live.virtual_time();
     }
-    show(stage, session.drive(gates)?).await
+    show(live, session.drive(gates)?).await
 }
 
 /// A scratch folder that stays, so that the rehearsal can be looked at afterwards, unless a journal was named on the command line: the
@@ -93,7 +93,14 @@ fn journal_dir(app: &App) -> Result<PathBuf, Failure> {
     Ok(scratch.keep())
 }
 
-async fn report(app: &App, plan: &Plan, (sim, baseline): (&Sim, &Before), run: RunId, dir: PathBuf, exit: Exit) -> Outcome {
+async fn report(
+    app: &App,
+    plan: &Plan,
+    (sim, baseline): (&Sim, &RehearsalBaseline),
+    run: RunId,
+    dir: PathBuf,
+    exit: Exit,
+) -> Outcome {
     let view = JournalView::open(&dir)?.run(run)?.view;
     let rehearsal = Rehearsal::of(&view, plan, sim, baseline, dir).await;
     match app.ui.format {

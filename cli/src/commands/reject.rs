@@ -5,7 +5,7 @@ use windlass_engine::control::What;
 use windlass_runner::local_time;
 
 use crate::app::App;
-use crate::args::target::Target;
+use crate::args::target::RequestTarget;
 use crate::commands::approve::{confirms, only_gate};
 use crate::exit::{Exit, Outcome};
 use crate::output::printable::quoted;
@@ -24,15 +24,15 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let books = app.runner.view()?;
-    let Target { run, part } = Target::of(&books, args.run.as_deref(), args.gate.as_deref())?;
+    let journal = app.runner.view()?;
+    let RequestTarget { run, part } = RequestTarget::of(&journal, args.run.as_deref(), args.gate.as_deref())?;
     let gate = if let Some(gate) = part {
         gate
     } else {
-        let view = books.run(run)?.view;
+        let view = journal.run(run)?.view;
         let gate = only_gate(run, view.open_gates(), "reject")?;
         for line in &quoted(&local_time::local_times(&gate.text)) {
-            app.ui.talk(line);
+            app.ui.info(line);
         }
         let question = format!("Reject gate {}? This ends run {run:#} permanently. [y/N]", gate.name);
         if !confirms(app, &question, format!("windlass reject {run:#} {}", quote(&gate.name))).await? {

@@ -2,13 +2,13 @@
 
 use serde_json::json;
 use windlass_engine::journal::{Examined, Loss, Repaired, RunLoss, examine};
-use windlass_runner::{Failure, Kind, current_user};
+use windlass_runner::{Failure, FailureClass, current_user};
 
 use crate::app::App;
 use crate::commands::verify;
 use crate::exit::{Exit, Outcome};
+use crate::output::format::{self, PushLine as _};
 use crate::output::ui::Format;
-use crate::output::words::{self, Lines as _};
 
 /// Salvage the valid part of a damaged journal and set the rest aside. Asks before it changes anything.
 ///
@@ -30,38 +30,38 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             if app.ui.format != Format::Table {
                 app.ui.value(&json!({"damage": null, "kept": report.records, "repaired": false}))?;
             }
-            let records = words::count(usize::try_from(report.records).unwrap_or(usize::MAX), "record");
-            app.ui.talk(&format!("nothing to repair: {records}, all valid"));
+            let records = format::count(usize::try_from(report.records).unwrap_or(usize::MAX), "record");
+            app.ui.info(&format!("nothing to repair: {records}, all valid"));
             return Ok(Exit::Done);
         }
     };
     let loss = repair.loss().clone();
     if app.ui.format == Format::Table {
-        app.ui.data(&in_words(&loss))?;
+        app.ui.data(&describe(&loss))?;
     }
     if !args.yes && !app.ui.asks {
         print_object(app, &loss, None)?;
         return Err(Failure::new(
-            Kind::NeedsPerson,
+            FailureClass::NeedsPerson,
             "a repair loses the events listed above; nothing was changed",
             "restore a copy of the journal if you have one, else `windlass repair --yes`",
         ));
     }
-    if !args.yes && !app.ui.agrees("Repair the journal and lose this? [y/N]").await {
+    if !args.yes && !app.ui.confirm("Repair the journal and lose this? [y/N]").await {
         print_object(app, &loss, None)?;
-        app.ui.talk("nothing was changed");
+        app.ui.info("nothing was changed");
         return Ok(Exit::NeedsPerson);
     }
     let repaired = repair.carry_out(&current_user(), clock.now())?;
     print_object(app, &loss, Some(&repaired))?;
-    app.ui.talk(&format!(
+    app.ui.info(&format!(
         "repaired: the journal ends after record {}; the files from {} on were moved to {}",
         loss.kept,
         loss.damage.segment,
         repaired.moved_to.display()
     ));
     for run in &repaired.paused {
-        app.ui.talk(&format!(
+        app.ui.info(&format!(
             "run {run:#} is paused: check the cluster against `windlass explain {run:#}`, then `windlass unpause {run:#}`"
         ));
     }
@@ -69,10 +69,10 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 }
 
 /// What a person weighs before the repair.
-fn in_words(loss: &Loss) -> String {
+fn describe(loss: &Loss) -> String {
     let Loss { damage, kept, readable, accounted, runs, .. } = loss;
-    let mut text = format!("{}\n", verify::in_words(damage));
-    let readable = words::count(usize::try_from(*readable).unwrap_or(usize::MAX), "record");
+    let mut text = format!("{}\n", verify::describe(damage));
+    let readable = format::count(usize::try_from(*readable).unwrap_or(usize::MAX), "record");
     text.line(format!(
         "the {kept} records before it are valid and stay; everything from there on is removed, of which {readable} can still be read"
     ));

@@ -6,13 +6,13 @@ use serde_json::{Value, json};
 use windlass_engine::archive::Archive;
 use windlass_engine::view::{RunView, StepView};
 use windlass_engine::{Event, Mismatch, Step, replay};
-use windlass_runner::{Failure, Kind, offline_registry};
+use windlass_runner::{Failure, FailureClass, offline_registry};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::files::archive_file;
+use crate::output::format::{self, PushLine as _};
 use crate::output::ui::Format;
-use crate::output::words::{self, Lines as _};
 
 /// Replay an exported history with this version of windlass, to see whether its workflow still matches and what comes next.
 ///
@@ -27,10 +27,10 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     let (archive, records) = archive_file::read_all(&args.file)?;
     let Some(view) = RunView::fold(&records) else {
         let message = format!("{}: event 1 does not start a run", args.file.display());
-        return Err(Failure::new(Kind::Damaged, message, "export it again from its journal"));
+        return Err(Failure::new(FailureClass::Damaged, message, "export it again from its journal"));
     };
     let outcome = replay(records, &offline_registry());
-    let report = Report { archive: &archive, view: &view, outcome: &outcome };
+    let report = ReplayReport { archive: &archive, view: &view, outcome: &outcome };
     match app.ui.format {
         Format::Table => app.ui.data(&report.text())?,
         Format::Json | Format::Yaml => app.ui.value(&report.object())?,
@@ -52,21 +52,21 @@ fn deviates(name: &str, archive: &Archive) -> Failure {
     };
     let next =
         format!("continue such runs with the version that recorded them (windlass {}), or fix the workflow", archive.build);
-    Failure::new(Kind::NeedsPerson, format!("{name} can't be replayed with this version of windlass{perhaps}"), next)
+    Failure::new(FailureClass::NeedsPerson, format!("{name} can't be replayed with this version of windlass{perhaps}"), next)
 }
 
 /// What came of it.
-struct Report<'a> {
+struct ReplayReport<'a> {
     archive: &'a Archive,
     view: &'a RunView,
     outcome: &'a Result<Step, Mismatch>,
 }
 
-impl Report<'_> {
+impl ReplayReport<'_> {
     fn text(&self) -> String {
         let state = &self.view.state;
         let events = usize::try_from(self.archive.events).unwrap_or(usize::MAX);
-        let (mut text, count) = (String::new(), words::count(events, "event"));
+        let (mut text, count) = (String::new(), format::count(events, "event"));
         text.line(format!("run {:#} ({}, revision {}), {count}", state.run, state.workflow, state.revision));
         let step = match self.outcome {
             Ok(step) => step,
@@ -78,7 +78,7 @@ impl Report<'_> {
         };
         text.line(format!("replays; state afterwards: {}", self.view.status()));
         for open in self.view.current() {
-            text.line(format!("  open   {}", in_words(open)));
+            text.line(format!("  open   {}", describe(open)));
         }
         for event in &step.asked {
             text.line(format!("  next   {}", asked(event)));
@@ -123,7 +123,7 @@ impl Report<'_> {
     }
 }
 
-fn in_words(step: &StepView) -> String {
+fn describe(step: &StepView) -> String {
     format!("{} {}", step.command, step.summary)
 }
 
@@ -132,7 +132,7 @@ fn in_words(step: &StepView) -> String {
 fn asked(event: &Event) -> String {
     match event {
         Event::ActivityScheduled { activity, summary, site, .. } => format!("activity {activity} ({summary}) at {site}"),
-        Event::TimerStarted { due_at, site, .. } => format!("timer until {} at {site}", words::rfc3339(*due_at)),
+        Event::TimerStarted { due_at, site, .. } => format!("timer until {} at {site}", format::rfc3339(*due_at)),
         Event::SignalAwaited { signal, site, .. } => format!("signal {signal} at {site}"),
         Event::GateOpened { gate, site, .. } => format!("gate {gate} at {site}"),
         Event::ChangeHeld { key, .. } => format!("temporary change {key}"),

@@ -5,7 +5,7 @@ use windlass_runner::{ResumeOptions, Resumed};
 use crate::app::App;
 use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
-use crate::live::Ending;
+use crate::live::WatchEnd;
 use crate::live::drive::{conclude, drive};
 use crate::steer;
 
@@ -39,18 +39,18 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     };
     match app.runner.resume(&app.cluster_access(), &options).await? {
         Resumed::Ready(session) => Ok(drive(app, *session).await?.conclude(app)),
-        Resumed::Suspended(runs) => Ok(conclude(app, &runs, Ending::Settled)),
+        Resumed::Suspended(runs) => Ok(conclude(app, &runs, WatchEnd::Settled)),
         Resumed::AdoptedElsewhere => Ok(Exit::Done),
         Resumed::Forwarded { run, delivery } => {
-            app.ui.talk(&format!("run {run:#}: no longer waiting for the window"));
+            app.ui.info(&format!("run {run:#}: no longer waiting for the window"));
             steer::print_next(app, run, delivery);
             Ok(Exit::Done)
         }
         Resumed::NothingOpen { unreverted } => {
-            app.ui.talk("no run is open; `windlass list` shows all runs");
+            app.ui.info("no run is open; `windlass list` shows all runs");
             if let Some(run) = unreverted {
-                app.ui.talk(&format!("run {run:#} ended with changes still in place"));
-                app.ui.talk(&format!("next: windlass explain {run:#}    says how to finish"));
+                app.ui.info(&format!("run {run:#} ended with changes still in place"));
+                app.ui.info(&format!("next: windlass explain {run:#}    says how to finish"));
             }
             Ok(Exit::Done)
         }

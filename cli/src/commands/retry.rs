@@ -3,7 +3,7 @@
 use windlass_engine::control::What;
 
 use crate::app::App;
-use crate::args::target::Target;
+use crate::args::target::RequestTarget;
 use crate::exit::Outcome;
 use crate::steer;
 
@@ -25,7 +25,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let (run, step) = Target::step(&app.runner.view()?, &args.run, args.step.as_deref())?;
+    let (run, step) = RequestTarget::step(&app.runner.view()?, &args.run, args.step.as_deref())?;
     let done = format!("retrying step {step}");
     steer::send(app, run, Some(args.reason), What::Retry { step }, &done).await
 }

@@ -4,9 +4,9 @@ use windlass_engine::control::What;
 use windlass_runner::Failure;
 
 use crate::app::App;
-use crate::args::target::Target;
+use crate::args::target::RequestTarget;
 use crate::exit::Outcome;
-use crate::output::words;
+use crate::output::format;
 use crate::steer;
 
 /// Set the timeout of a step's attempts. It applies to the running attempt too, counted from its start.
@@ -23,10 +23,10 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let (duration, named) = args.words.split_last().map_or(("", &[][..]), |(last, named)| (last.as_str(), named));
-    let timeout = words::parse_duration(duration).map_err(|e| Failure::usage(e, "windlass set-timeout --help"))?;
+    let timeout = format::parse_duration(duration).map_err(|e| Failure::usage(e, "windlass set-timeout --help"))?;
     let (first, second) = (named.first().map_or("", String::as_str), named.get(1).map(String::as_str));
-    let (run, step) = Target::step(&app.runner.view()?, first, second)?;
-    let done = format!("the timeout of step {step} is now {}", words::duration(timeout));
+    let (run, step) = RequestTarget::step(&app.runner.view()?, first, second)?;
+    let done = format!("the timeout of step {step} is now {}", format::duration(timeout));
     let what = What::SetTimeout { step, seconds: timeout.as_secs() };
     steer::send(app, run, Some(args.reason), what, &done).await
 }

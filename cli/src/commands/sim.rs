@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
 use windlass_cluster::shell::quote;
-use windlass_runner::{Failure, JournalView, Kind};
+use windlass_runner::{Failure, FailureClass, JournalView};
 use windlass_sim::{FrozenCluster, Server, SimClock};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::output::words;
+use crate::output::format;
 use crate::simulation::{self, ShapeArgs};
 
 /// Serve a simulated cluster on loopback until it is interrupted.
@@ -30,8 +30,8 @@ pub(crate) struct Args {
     #[arg(long, value_parser = simulation::speed, value_name = "FACTOR", default_value_t = 1.0)]
     speed: f64,
     /// What runs OVN's databases: a model, or the real servers of this machine's Open vSwitch, in real time
-    #[arg(long, value_name = "KIND", value_enum, default_value_t = Raft::Modelled, requires = "kube_ovn")]
-    raft: Raft,
+    #[arg(long, value_name = "KIND", value_enum, default_value_t = RaftMode::Modelled, requires = "kube_ovn")]
+    raft: RaftMode,
     /// Run no controllers: serve exactly the objects of --from FILE (`oc get … -o yaml` or `windlass snapshot`), or none
     #[arg(long, conflicts_with_all = ["raft", "nodes", "pools", "version", "kube_ovn", "network", "seed", "faults", "with"])]
     frozen: bool,
@@ -44,7 +44,7 @@ pub(crate) struct Args {
 
 // Documented values would double the length of the help.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
-enum Raft {
+enum RaftMode {
     Modelled,
     Real,
 }
@@ -63,11 +63,11 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     // The kubeconfig tells clients how fast its time passes; they begin together.
     let planned = args.shape.plan_served()?;
     let _claim = claim(&args.dir)?;
-    planned.say_notes(&app.ui);
+    planned.print_notes(&app.ui);
     let clock = SimClock::new(chrono::Utc::now(), speed);
     let sim = match args.raft {
-        Raft::Modelled => planned.start(clock)?,
-        Raft::Real => planned.start_on_real_raft(clock)?,
+        RaftMode::Modelled => planned.start(clock)?,
+        RaftMode::Real => planned.start_on_real_raft(clock)?,
     };
     sim.service().set_latency(args.latency.unwrap_or_default());
     let server = sim.serve(&args.dir, args.port).await.map_err(|e| Failure::io("serving from", &args.dir, &e))?;
@@ -75,10 +75,10 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let what = format!("cluster {} listens at https://{}, {speed} times real time{faults}", sim.cluster_id(), server.address());
     introduce(app, &server, &what)?;
     if let Some(clouds) = server.clouds() {
-        app.ui.talk(&format!("      export OS_CLIENT_CONFIG_FILE={}", clouds.display()));
+        app.ui.info(&format!("      export OS_CLIENT_CONFIG_FILE={}", clouds.display()));
     }
     if let Some(updates) = server.update_service() {
-        app.ui.talk(&format!("its update service listens at {updates}, with a certificate of the cluster's ingress"));
+        app.ui.info(&format!("its update service listens at {updates}, with a certificate of the cluster's ingress"));
     }
     until_stopped().await
 }
@@ -89,7 +89,7 @@ fn claim(dir: &Path) -> Result<File, Failure> {
     let claim = opened.map_err(|e| Failure::io("serving from", dir, &e))?;
     match claim.try_lock() {
         Err(TryLockError::WouldBlock) => Err(Failure::new(
-            Kind::Busy,
+            FailureClass::Busy,
             format!("another simulated cluster is running in {}", dir.display()),
             "end it with Ctrl-C in its terminal, or give this one its own directory with --dir DIR",
         )),
@@ -102,7 +102,7 @@ fn claim(dir: &Path) -> Result<File, Failure> {
 async fn serve_frozen(app: &App, args: &Args, clock: SimClock) -> Outcome {
     let cluster = args.shape.from.as_deref().map(load).transpose()?.unwrap_or_default();
     for (kind, count) in cluster.left_out() {
-        app.ui.talk(&format!("note: {kind} left out ({count}): the simulated API server has no such type"));
+        app.ui.info(&format!("note: {kind} left out ({count}): the simulated API server has no such type"));
     }
     let _claim = claim(&args.dir)?;
     let service = cluster.serve(clock);
@@ -125,15 +125,15 @@ fn introduce(app: &App, server: &Server, what: &str) -> Result<(), Failure> {
     let journal = kubeconfig.with_file_name("journal");
     let quoted = |path: &Path| quote(path.display());
     app.ui.data(&format!("{}\n", kubeconfig.display()))?;
-    app.ui.talk(&format!("{what}; Ctrl-C ends it"));
-    if JournalView::open(&journal).is_ok_and(|books| books.runs().runs.iter().any(|run| run.ended.is_none())) {
-        app.ui.talk(&format!(
+    app.ui.info(&format!("{what}; Ctrl-C ends it"));
+    if JournalView::open(&journal).is_ok_and(|journal| journal.runs().runs.iter().any(|run| run.ended.is_none())) {
+        app.ui.info(&format!(
             "note: open runs of an earlier simulated cluster can't continue here; to forget them: rm -r {}",
             quoted(&journal)
         ));
     }
-    app.ui.talk("next: paste this into another terminal");
-    app.ui.talk(&format!("      export KUBECONFIG={} WINDLASS_JOURNAL={}", quoted(&kubeconfig), quoted(&journal)));
+    app.ui.info("next: paste this into another terminal");
+    app.ui.info(&format!("      export KUBECONFIG={} WINDLASS_JOURNAL={}", quoted(&kubeconfig), quoted(&journal)));
     Ok(())
 }
 
@@ -143,13 +143,14 @@ fn latency(text: &str) -> Result<Duration, String> {
         |text: &str| text.parse().ok().filter(|number| *number <= LONGEST_LATENCY.as_millis().try_into().unwrap_or(u64::MAX));
     let read = match text.strip_suffix("ms") {
         Some(millis) => number(millis).map(Duration::from_millis),
-        None => words::parse_duration(text).ok().filter(|latency| *latency <= LONGEST_LATENCY),
+        None => format::parse_duration(text).ok().filter(|latency| *latency <= LONGEST_LATENCY),
     };
     read.ok_or_else(|| format!("{text:?} is not a latency of at most a minute; write it as in 20ms"))
 }
 
 async fn until_stopped() -> Outcome {
-    let listen = |kind| signal(kind).map_err(|e| Failure::new(Kind::Failed, format!("can't listen for signals: {e}"), "retry"));
+    let listen =
+        |kind| signal(kind).map_err(|e| Failure::new(FailureClass::Failed, format!("can't listen for signals: {e}"), "retry"));
     let (mut int, mut term) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
     tokio::select! {
         _ = int.recv() => {}

@@ -8,7 +8,7 @@ use windlass_cluster::dynamic::Served;
 use windlass_cluster::{CallError, Cluster};
 use windlass_engine::secrets::scrub_value;
 use windlass_engine::{ActivityError, Clock, FailureKind};
-use windlass_runner::{Failure, Kind};
+use windlass_runner::{Failure, FailureClass};
 use windlass_sim::snapshot::{KINDS, Kept, Reach, Snapshot};
 
 use crate::app::App;
@@ -33,10 +33,10 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     let mut snapshot = Snapshot::new(env!("CARGO_PKG_VERSION"), cluster.time().to_datetime());
     for kept in &KINDS {
         let before = snapshot.objects.len();
-        match read_patiently(&cluster, &clock, kept).await {
+        match read_with_retries(&cluster, &clock, kept).await {
             Ok(objects) => snapshot.objects.extend(objects),
-            Err(Unread::Forbidden(permission)) if !NEEDED.contains(&kept.kind) => {
-                app.ui.talk(&format!("left out: this login may not {permission}"));
+            Err(SnapshotReadError::Forbidden(permission)) if !NEEDED.contains(&kept.kind) => {
+                app.ui.info(&format!("left out: this login may not {permission}"));
                 snapshot.unread.push(format!("{} (needs {permission})", kept.plural));
             }
             Err(error) => return Err(unreadable(kept, error)),
@@ -45,14 +45,14 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     }
     // Named objects carry the time only when an answer came.
     snapshot.taken = cluster.time().to_datetime();
-    snapshot.check().map_err(|what| Failure::new(Kind::Failed, format!("the snapshot is unusable: {what}"), "retry"))?;
+    snapshot.check().map_err(|what| Failure::new(FailureClass::Failed, format!("the snapshot is unusable: {what}"), "retry"))?;
     write(app, &snapshot)?;
-    app.ui.talk(&format!(
+    app.ui.info(&format!(
         "exported {} objects of cluster {}; what looks like a secret is left out",
         snapshot.objects.len(),
         cluster.id()
     ));
-    app.ui.talk("next: windlass rehearse --from FILE eus-update");
+    app.ui.info("next: windlass rehearse --from FILE eus-update");
     Ok(Exit::Done)
 }
 
@@ -72,23 +72,23 @@ fn write(app: &App, snapshot: &Snapshot) -> Result<(), Failure> {
 const LOOKS: u32 = 7;
 
 /// Why a kind of object was not read.
-enum Unread {
+enum SnapshotReadError {
     /// The login may not read it; what to ask for.
     Forbidden(String),
     /// Something else.
     Failed(ActivityError),
 }
 
-impl From<CallError> for Unread {
+impl From<CallError> for SnapshotReadError {
     fn from(error: CallError) -> Self {
         if error.is_forbidden() { Self::Forbidden(error.call.permission()) } else { Self::Failed(error.into()) }
     }
 }
 
-async fn read_patiently(cluster: &Cluster, clock: &Arc<dyn Clock>, kept: &Kept) -> Result<Vec<Value>, Unread> {
+async fn read_with_retries(cluster: &Cluster, clock: &Arc<dyn Clock>, kept: &Kept) -> Result<Vec<Value>, SnapshotReadError> {
     for look in 1..LOOKS {
-        match read(cluster, kept).await.map_err(Unread::from) {
-            Err(Unread::Failed(error)) if error.kind == FailureKind::Transient => {
+        match read(cluster, kept).await.map_err(SnapshotReadError::from) {
+            Err(SnapshotReadError::Failed(error)) if error.kind == FailureKind::Transient => {
                 let pause = Duration::from_secs(error.retry_after_seconds.unwrap_or(1)).min(Duration::from_secs(10)) * look;
                 clock.sleep_until(clock.now().plus(pause)).await;
             }
@@ -127,13 +127,15 @@ fn named(mut object: Value, kept: &Kept) -> Value {
     object
 }
 
-fn unreadable(kept: &Kept, error: Unread) -> Failure {
+fn unreadable(kept: &Kept, error: SnapshotReadError) -> Failure {
     match error {
-        Unread::Forbidden(permission) => Failure::new(
-            Kind::Failed,
+        SnapshotReadError::Forbidden(permission) => Failure::new(
+            FailureClass::Failed,
             format!("a snapshot needs the {} of the cluster, but this login may not {permission}", kept.plural),
             "`windlass rbac snapshot` prints the permissions to ask for; nothing was changed",
         ),
-        Unread::Failed(error) => Failure::with_advice(Kind::Failed, &error.message, "fix this and retry; nothing was changed"),
+        SnapshotReadError::Failed(error) => {
+            Failure::with_advice(FailureClass::Failed, &error.message, "fix this and retry; nothing was changed")
+        }
     }
 }

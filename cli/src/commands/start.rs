@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use windlass_runner::{Failure, Kind, Planner, PreparedRun, StartOptions, WorkflowInput};
+use windlass_runner::{Failure, FailureClass, Planner, PreparedRun, StartOptions, WorkflowInput};
 use windlass_workflows::Plan;
 
 use crate::app::App;
@@ -11,9 +11,9 @@ use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::{self, SigningKey};
 use crate::live::drive::drive;
-use crate::output::progress::Reading;
-use crate::output::words;
-use crate::procedure::{Begun, Procedure, typed};
+use crate::output::format;
+use crate::output::progress::ReadProgress;
+use crate::procedure::{ManualProcedure, Procedure, typed};
 use crate::render::essentials;
 use crate::render::plan::{self, Layout};
 
@@ -56,7 +56,7 @@ pub(crate) struct Consent {
 
 impl Args {
     /// As if this workflow had been named that goes on with what was begun by hand.
-    pub(crate) fn adopting(workflow: &Begun, consent: &Consent) -> Self {
+    pub(crate) fn adopting(workflow: &ManualProcedure, consent: &Consent) -> Self {
         Self {
             workflow: Some(workflow.procedure()),
             plan: None,
@@ -69,7 +69,7 @@ impl Args {
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let starter = app.runner.starter(&app.cluster_access()).await?;
-    let Agreed { prepared, drift } = agree(app, args, starter.planner()).await?;
+    let ProposedRun { prepared, drift } = propose(app, args, starter.planner()).await?;
     starter.refuse_plain_http(&prepared)?;
     let shown = plan::text(&prepared.plan, &prepared.outline, Layout { width: width_of_stderr(), ..Layout::default() });
     app.ui.page(&shown);
@@ -77,18 +77,18 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let approvals = prepared.approvals(args.consent.yes, &args.consent.approve)?;
     refuse_other_digest(args, &prepared.plan)?;
     if !drift.is_empty() {
-        app.ui.insist("changed since the plan was made:");
+        app.ui.notice("changed since the plan was made:");
         for line in &drift {
-            app.ui.insist(&format!("  {line}"));
+            app.ui.notice(&format!("  {line}"));
         }
     }
     if !consents(app, args, &prepared, &drift).await? {
-        app.ui.talk("nothing was changed");
+        app.ui.info("nothing was changed");
         return Ok(Exit::NeedsPerson);
     }
     let options = StartOptions { shown, approvals, reason: args.consent.reason.clone(), replica: args.consent.replica.options() };
     let (run, session) = starter.start(&prepared, options).await?;
-    app.ui.talk(&format!("run {run:#}"));
+    app.ui.info(&format!("run {run:#}"));
     let driven = drive(app, session).await?;
     if app.ui.format != crate::output::ui::Format::Table {
         crate::commands::status::print(app, &run.to_string()).await?;
@@ -97,17 +97,17 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 }
 
 /// What is to be carried out, and what is otherwise than when its plan was made.
-struct Agreed {
+struct ProposedRun {
     prepared: PreparedRun,
     drift: Vec<String>,
 }
 
 /// From a plan file or from a workflow and its arguments; in both cases the cluster is read now.
-async fn agree(app: &App, args: &Args, planner: &Planner) -> Result<Agreed, Failure> {
+async fn propose(app: &App, args: &Args, planner: &Planner) -> Result<ProposedRun, Failure> {
     match (&args.plan, &args.workflow) {
         (None, Some(workflow)) => {
-            let _reading = Reading::of(planner.cluster(), &app.ui);
-            Ok(Agreed { prepared: workflow.prepare(planner).await?, drift: Vec::new() })
+            let _reading = ReadProgress::of(planner.cluster(), &app.ui);
+            Ok(ProposedRun { prepared: workflow.prepare(planner).await?, drift: Vec::new() })
         }
         (Some(path), None) => {
             let own = SigningKey::of(&app.journal()?)?.public();
@@ -118,10 +118,10 @@ async fn agree(app: &App, args: &Args, planner: &Planner) -> Result<Agreed, Fail
             if file.signer() != Some(&own) || file.plan.local != uses {
                 args.local.require(&app.ui, &format!("The plan in {}", path.display()), &uses).await?;
             }
-            let _reading = Reading::of(planner.cluster(), &app.ui);
+            let _reading = ReadProgress::of(planner.cluster(), &app.ui);
             let prepared = planner.replan(input).await?;
             let drift = file.plan.drift(&prepared.plan);
-            Ok(Agreed { prepared, drift })
+            Ok(ProposedRun { prepared, drift })
         }
         (Some(_), Some(workflow)) => {
             let message = format!("--plan already names the workflow; {} can't be given as well", workflow.name());
@@ -152,20 +152,20 @@ async fn consents(app: &App, args: &Args, prepared: &PreparedRun, drift: &[Strin
     if app.ui.asks {
         // The plan may have scrolled away.
         app.ui.page(essentials::text(plan, &prepared.outline).trim_end());
-        return Ok(app.ui.agrees("Start this run? [y/N]").await);
+        return Ok(app.ui.confirm("Start this run? [y/N]").await);
     }
-    if drift.is_empty() { Err(unasked(plan, std::env::args())) } else { Err(drifted(args, drift, plan)) }
+    if drift.is_empty() { Err(needs_confirmation(plan, std::env::args())) } else { Err(drifted(args, drift, plan)) }
 }
 
 /// Nothing starts without a yes: not behind a pipe, in a script or in CI.
-fn unasked(plan: &Plan, command: impl Iterator<Item = String>) -> Failure {
+fn needs_confirmation(plan: &Plan, command: impl Iterator<Item = String>) -> Failure {
     let gates = match plan.gates().len() {
         0 => String::new(),
-        gates => format!("; --yes instead also pre-approves {}", words::count(gates, "gate")),
+        gates => format!("; --yes instead also pre-approves {}", format::count(gates, "gate")),
     };
     let message = format!("nothing was changed: there is no terminal to confirm on. --digest starts exactly this plan{gates}");
     let consent = ["--digest".to_owned(), plan.digest.clone()];
-    Failure::new(Kind::NeedsPerson, message, typed(command.chain(consent)))
+    Failure::new(FailureClass::NeedsPerson, message, typed(command.chain(consent)))
 }
 
 /// The columns of the terminal behind stderr, where the plan is shown.
@@ -177,9 +177,9 @@ fn width_of_stderr() -> Option<usize> {
 /// A cluster that is no longer as planned needs a person.
 fn drifted(args: &Args, drift: &[String], plan: &Plan) -> Failure {
     let file = args.plan.as_deref().unwrap_or(Path::new("the plan")).display();
-    let changes = words::count(drift.len(), "difference");
+    let changes = format::count(drift.len(), "difference");
     let message = format!("the plan has changed since {file} was made: {changes}, listed above");
-    Failure::new(Kind::NeedsPerson, message, format!("approve the new plan with --digest {}, or plan again", plan.digest))
+    Failure::new(FailureClass::NeedsPerson, message, format!("approve the new plan with --digest {}, or plan again", plan.digest))
 }
 
 #[cfg(test)]
@@ -193,8 +193,8 @@ mod tests {
     #[test]
     fn the_way_on_is_a_command_that_can_be_pasted() {
         let plan = Plan { digest: "6cc22ef1134a389d".to_owned(), ..Plan::default() };
-        let failure = unasked(&plan, words("/usr/bin/windlass start eus-update --to 4.18"));
-        assert_eq!(failure.kind, Kind::NeedsPerson);
+        let failure = needs_confirmation(&plan, words("/usr/bin/windlass start eus-update --to 4.18"));
+        assert_eq!(failure.kind, FailureClass::NeedsPerson);
         assert_eq!(failure.next, "windlass start eus-update --to 4.18 --digest 6cc22ef1134a389d");
     }
 }

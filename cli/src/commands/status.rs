@@ -13,7 +13,7 @@ use crate::exit::{Exit, Outcome};
 use crate::live::drive;
 use crate::output::ui::Format;
 use crate::render::explain::explain;
-use crate::render::standing::Standing;
+use crate::render::run_details::RunDetails;
 
 /// Show where a run stands: what it is doing, what holds it up, its gates and its temporary changes.
 #[derive(clap::Args)]
@@ -35,52 +35,52 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 
 /// Prints where a run stands.
 pub(crate) async fn print(app: &App, run: &str) -> Outcome {
-    let found = Found::look(app, run).await?;
-    let standing = found.standing();
+    let found = StatusSources::load(app, run).await?;
+    let details = found.details();
     match app.ui.format {
         Format::Table => {
-            let page = standing.text(&app.ui);
+            let page = details.text(&app.ui);
             app.ui.styled(&page)?;
-            app.ui.keep_in_sight(&page.to_string(), &explain(&standing, None).headline)?;
+            app.ui.repeat_headline(&page.to_string(), &explain(&details, None).headline)?;
         }
-        Format::Json | Format::Yaml => app.ui.value(&standing.object())?,
+        Format::Json | Format::Yaml => app.ui.value(&details.object())?,
     }
     found.done()
 }
 
 /// A run and everything that can be known of it without a lock.
-pub(crate) struct Found {
+pub(crate) struct StatusSources {
     read: ReadRun,
     worker: Option<LockOwner>,
     progress: Vec<Progress>,
     planned: Vec<PlannedStep>,
     registry: Registry,
-    mirror: Option<ReplicaStatus>,
+    replica: Option<ReplicaStatus>,
     now: Timestamp,
 }
 
-impl Found {
+impl StatusSources {
     /// Reads the run, and asks its worker if there is one.
-    pub(crate) async fn look(app: &App, run: &str) -> Result<Self, Failure> {
-        let books = app.runner.view()?;
-        let run = books.resolve(run)?;
-        let read = books.run(run)?;
-        let worker = books.worker().await.filter(|worker| !is_interrupted(&read.view.state, Some(worker)));
-        let progress = if worker.is_some() { progress_of(&books.dir, run).await } else { Vec::new() };
-        let planned = books.plan_of(run).map(|plan| plan.steps).unwrap_or_default();
-        let (registry, mirror) = (offline_registry(), ReplicaStatus::read(&books, read.view.state.cluster.as_deref())?);
-        Ok(Self { read, worker, progress, planned, registry, mirror, now: app.clock().now() })
+    pub(crate) async fn load(app: &App, run: &str) -> Result<Self, Failure> {
+        let journal = app.runner.view()?;
+        let run = journal.resolve(run)?;
+        let read = journal.run(run)?;
+        let worker = journal.worker().await.filter(|worker| !is_interrupted(&read.view.state, Some(worker)));
+        let progress = if worker.is_some() { progress_of(&journal.dir, run).await } else { Vec::new() };
+        let planned = journal.plan_of(run).map(|plan| plan.steps).unwrap_or_default();
+        let (registry, replica) = (offline_registry(), ReplicaStatus::read(&journal, read.view.state.cluster.as_deref())?);
+        Ok(Self { read, worker, progress, planned, registry, replica, now: app.clock().now() })
     }
 
     /// What is drawn.
-    pub(crate) fn standing(&self) -> Standing<'_> {
-        Standing {
+    pub(crate) fn details(&self) -> RunDetails<'_> {
+        RunDetails {
             view: &self.read.view,
             worker: self.worker.as_ref(),
             progress: &self.progress,
             planned: &self.planned,
             registry: &self.registry,
-            mirror: self.mirror.as_ref(),
+            replica: self.replica.as_ref(),
             now: self.now,
         }
     }

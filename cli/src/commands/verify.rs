@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use windlass_engine::archive::Archive;
 use windlass_engine::journal::{Damage, verify};
-use windlass_runner::{Failure, Kind};
+use windlass_runner::{Failure, FailureClass};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::files::archive_file::{self, Trust};
+use crate::files::archive_file::{self, ExportTrust};
+use crate::output::format::{self, PushLine as _};
 use crate::output::ui::Format;
-use crate::output::words::{self, Lines as _};
 
 /// Verify every record of the journal, or an exported history: checksums, order and hash chain.
 ///
@@ -35,7 +35,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
 
 fn verify_file(app: &App, path: &Path, named: &[String]) -> Outcome {
     let archive = archive_file::read(path, &mut |_| {})?;
-    let trust = Trust::of(app, &archive, named)?;
+    let trust = ExportTrust::of(app, &archive, named)?;
     match app.ui.format {
         Format::Table => app.ui.data(&proof(&archive, trust))?,
         Format::Json | Format::Yaml => app.ui.value(&json!({
@@ -48,35 +48,35 @@ fn verify_file(app: &App, path: &Path, named: &[String]) -> Outcome {
             "redacted": archive.redacted,
             "damage": archive.damage,
             "signer": archive.signer,
-            "trusted": matches!(trust, Trust::Ours | Trust::Named),
+            "trusted": matches!(trust, ExportTrust::Ours | ExportTrust::Named),
         }))?,
     }
     trust.demand(path, &archive, "verify").map(|()| Exit::Done)
 }
 
 /// What is proven, and what is not.
-fn proof(archive: &Archive, trust: Trust) -> String {
+fn proof(archive: &Archive, trust: ExportTrust) -> String {
     let events = usize::try_from(archive.events).unwrap_or(usize::MAX);
     let end = if archive.ended { "to its end" } else { "still open" };
     let mut text = String::new();
     text.line(format!(
         "{} of run {:#}, {end}; exported by windlass {}",
-        words::count(events, "event"),
+        format::count(events, "event"),
         archive.run,
         archive.build
     ));
     let vouches = match trust {
-        Trust::Ours => "this journal's key",
-        Trust::Named => "the key that you gave",
-        Trust::Stranger => "an unknown key",
-        Trust::Nobody => {
+        ExportTrust::Ours => "this journal's key",
+        ExportTrust::Named => "the key that you gave",
+        ExportTrust::UnknownKey => "an unknown key",
+        ExportTrust::Unsigned => {
             text.line("can't be verified: its format has neither a hash chain nor a signature");
             return text;
         }
     };
     text.line(format!("hash chain valid; signed with {vouches}: {}", archive.signer.as_deref().unwrap_or_default()));
     if !archive.redacted.is_empty() {
-        let redacted = words::count(archive.redacted.len(), "event");
+        let redacted = format::count(archive.redacted.len(), "event");
         text.line(format!("{redacted} redacted: order verified, content not"));
     }
     if let Some(damage) = &archive.damage {
@@ -94,9 +94,9 @@ fn verify_journal(app: &App) -> Outcome {
             let sound = if report.damage.is_none() { "all valid" } else { "valid before the damage" };
             app.ui.data(&format!(
                 "{} of {} in {}, {sound}\nhead {}\n",
-                words::count(records, "record"),
-                words::count(report.runs, "run"),
-                words::count(report.segments, "segment"),
+                format::count(records, "record"),
+                format::count(report.runs, "run"),
+                format::count(report.segments, "segment"),
                 report.head
             ))?;
         }
@@ -120,11 +120,11 @@ fn damaged(damage: &Damage) -> Failure {
     } else {
         "restore a copy of the journal; without one, `windlass repair` keeps everything before the damage"
     };
-    Failure::new(Kind::Damaged, in_words(damage), next)
+    Failure::new(FailureClass::Damaged, describe(damage), next)
 }
 
 /// Where the log is damaged, in one line.
-pub(crate) fn in_words(damage: &Damage) -> String {
+pub(crate) fn describe(damage: &Damage) -> String {
     let Damage { record, segment, offset, detail, .. } = damage;
     format!("the journal is damaged at record {record} ({segment}, byte {offset}): {detail}")
 }

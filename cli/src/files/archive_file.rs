@@ -7,33 +7,33 @@ use std::path::Path;
 use windlass_cluster::shell::quote;
 use windlass_engine::Record;
 use windlass_engine::archive::{self, Archive, ReadError};
-use windlass_runner::{Failure, Kind};
+use windlass_runner::{Failure, FailureClass};
 
 use crate::app::App;
 use crate::files::plan_file::SigningKey;
 
 /// Who vouches for an export.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Trust {
+pub(crate) enum ExportTrust {
     /// The key beside this journal signed it.
     Ours,
     /// A key that was named on the command line signed it.
     Named,
     /// Some other key signed it.
-    Stranger,
+    UnknownKey,
     /// Nobody: it has a format that proves nothing.
-    Nobody,
+    Unsigned,
 }
 
-impl Trust {
+impl ExportTrust {
     /// What is known of the key that signed an export.
     pub(crate) fn of(app: &App, archive: &Archive, named: &[String]) -> Result<Self, Failure> {
-        let Some(signer) = &archive.signer else { return Ok(Self::Nobody) };
+        let Some(signer) = &archive.signer else { return Ok(Self::Unsigned) };
         if named.contains(signer) {
             return Ok(Self::Named);
         }
         let ours = SigningKey::known(&app.journal()?)?.is_some_and(|key| key.public() == *signer);
-        Ok(if ours { Self::Ours } else { Self::Stranger })
+        Ok(if ours { Self::Ours } else { Self::UnknownKey })
     }
 
     /// Refuses an export that nobody vouches for who is trusted here.
@@ -41,16 +41,16 @@ impl Trust {
         let name = quote(path.display());
         match self {
             Self::Ours | Self::Named => Ok(()),
-            Self::Stranger => {
+            Self::UnknownKey => {
                 let key = archive.signer.as_deref().unwrap_or_default();
                 let message = format!("{name} is unchanged, but signed with an unknown key: {key}");
                 let next = format!("check the key with the exporter, then `windlass {command} {name} --signer {key}`");
-                Err(Failure::new(Kind::NeedsPerson, message, next))
+                Err(Failure::new(FailureClass::NeedsPerson, message, next))
             }
-            Self::Nobody => {
+            Self::Unsigned => {
                 let message = format!("{name} can't be verified: its format {} has no signature", archive.format);
                 let next = "export it again from its journal with this version: `windlass export RUN FILE`";
-                Err(Failure::new(Kind::NeedsPerson, message, next))
+                Err(Failure::new(FailureClass::NeedsPerson, message, next))
             }
         }
     }
@@ -79,13 +79,13 @@ pub(crate) fn read_all(path: &Path) -> Result<(Archive, Vec<Record>), Failure> {
 
 fn refused(path: &Path, error: &ReadError) -> Failure {
     let (kind, next) = match error {
-        ReadError::Io(_) => (Kind::Failed, "check that you can read it, then retry"),
-        ReadError::Foreign(_) => (Kind::Usage, NO_EXPORT),
+        ReadError::Io(_) => (FailureClass::Failed, "check that you can read it, then retry"),
+        ReadError::Foreign(_) => (FailureClass::Usage, NO_EXPORT),
         ReadError::NewerFormat { .. } | ReadError::UnknownEvent { .. } => {
-            (Kind::Damaged, "use the windlass that wrote it, or a newer one; nothing was changed")
+            (FailureClass::Damaged, "use the windlass that wrote it, or a newer one; nothing was changed")
         }
         ReadError::Wrong { .. } => {
-            (Kind::Damaged, "don't rely on it; export it again from its journal (`windlass export RUN FILE`)")
+            (FailureClass::Damaged, "don't rely on it; export it again from its journal (`windlass export RUN FILE`)")
         }
     };
     Failure::new(kind, format!("{}: {error}", path.display()), next)

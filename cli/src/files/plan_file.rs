@@ -13,7 +13,7 @@ use windlass_cluster::encoding::decode;
 use windlass_cluster::shell::quote;
 use windlass_engine::journal::private;
 use windlass_engine::{Json, Timestamp};
-use windlass_runner::{Failure, Kind, local_time};
+use windlass_runner::{Failure, FailureClass, local_time};
 use windlass_workflows::{PlanFile, PlanFileError};
 
 use crate::files::text_file;
@@ -31,7 +31,7 @@ const NEXT: &str = "make a new one with `windlass plan WORKFLOW … --out FILE`"
 pub(crate) fn write(plan: PlanFile, path: &Path, key: &SigningKey) -> Result<(), Failure> {
     let text = plan.signed(key.public(), &|bytes| key.sign(bytes)).map_err(|e| {
         let message = format!("the plan can't be written as JSON: {e}");
-        Failure::new(Kind::Failed, message, "plan again")
+        Failure::new(FailureClass::Failed, message, "plan again")
     })?;
     let failed = |e| Failure::io("writing the plan to", path, &e);
     // A pipe or a terminal, as behind /dev/stdout, has no mode of ours.
@@ -102,7 +102,7 @@ impl SigningKey {
                 let name = quote(path.display());
                 let next =
                     format!("if no one else can have read it: chmod 600 {name}; otherwise remove it, and a new one is created");
-                Err(Failure::new(Kind::Failed, format!("can't use the signing key {name}: {e}"), next))
+                Err(Failure::new(FailureClass::Failed, format!("can't use the signing key {name}: {e}"), next))
             }
         }
     }
@@ -122,7 +122,7 @@ impl SigningKey {
         made.map_err(|e| Failure::io("creating the journal's directory", journal, &e))?;
         let document = Ed25519KeyPair::generate_pkcs8(&SystemRandom::new()).map_err(|_| {
             Failure::new(
-                Kind::Failed,
+                FailureClass::Failed,
                 "can't create a signing key: the system gives no random data",
                 "check /dev/urandom, then plan again",
             )

@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use windlass_cluster::encoding::decode;
-use windlass_runner::{Failure, Kind};
+use windlass_runner::{Failure, FailureClass};
 
 /// What people write by hand has some hundred lines; this is another sort of file.
 const LARGEST: u64 = 256 * 1024;
@@ -25,7 +25,7 @@ pub(crate) fn read(path: &Path, what: &str) -> Result<String, Failure> {
 
 /// A file that can't be used; the text ends in its own advice.
 pub(crate) fn wrong(path: &Path, cause: &str) -> Failure {
-    Failure::with_advice(Kind::Usage, &format!("{}: {cause}", path.display()), "correct the file, then plan again")
+    Failure::with_advice(FailureClass::Usage, &format!("{}: {cause}", path.display()), "correct the file, then plan again")
 }
 
 #[cfg(test)]
@@ -42,6 +42,6 @@ mod tests {
         std::fs::write(&path, b"zone: UTC\n# Jahres\xfcbergang\n").unwrap();
         let refused = read(&path, "the windows").unwrap_err();
         assert_eq!(refused.message, format!("{}: line 2 has a character that is not UTF-8", path.display()));
-        assert_eq!((refused.kind, refused.next.as_str()), (Kind::Usage, "save the file as UTF-8, then retry"));
+        assert_eq!((refused.kind, refused.next.as_str()), (FailureClass::Usage, "save the file as UTF-8, then retry"));
     }
 }

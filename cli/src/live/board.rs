@@ -8,7 +8,7 @@ use windlass_workflows::PlannedStep;
 use crate::render::cause::Situation;
 
 /// One run, what its attempts reported last, and what its plan expects.
-pub(crate) struct Board {
+pub(crate) struct WatchedRun {
     pub(crate) view: RunView,
     /// What the workflow says it is doing.
     pub(crate) status: Option<String>,
@@ -16,7 +16,7 @@ pub(crate) struct Board {
     planned: Vec<PlannedStep>,
 }
 
-impl Board {
+impl WatchedRun {
     /// A run as far as it has come.
     pub(crate) fn new(view: RunView) -> Self {
         Self { view, status: None, progress: Vec::new(), planned: Vec::new() }
@@ -39,7 +39,7 @@ impl Board {
     }
 
     /// Takes in what an attempt reports.
-    pub(crate) fn hear(&mut self, progress: &Progress) {
+    pub(crate) fn on_progress(&mut self, progress: &Progress) {
         self.progress.retain(|known| known.command != progress.command);
         self.progress.push(progress.clone());
     }

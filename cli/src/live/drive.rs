@@ -10,15 +10,15 @@ use windlass_runner::{ActiveWorker, Failure, GatePolicy, Session, find_worker, l
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::live::notify::Notifier;
-use crate::live::{Ending, Feed, Stage, Teller, watch_remote};
+use crate::live::{Feed, LiveView, RequestSink, WatchEnd, watch_remote};
+use crate::output::format;
 use crate::output::ui::Ui;
-use crate::output::words;
-use crate::render::result::{follow_up, result, way_on};
+use crate::render::result::{follow_up, result, split_next_command};
 use crate::render::{change, logbook};
 
 /// The runs after their worker has stopped.
 pub(crate) struct DriveOutcome {
-    ending: Ending,
+    ending: WatchEnd,
     runs: Vec<OpenRun>,
 }
 
@@ -37,23 +37,23 @@ impl DriveOutcome {
 /// Drives until every run has ended, is parked, or waits for a person who is not here.
 pub(crate) async fn drive(app: &App, session: Session) -> Result<DriveOutcome, Failure> {
     let dir = app.journal()?;
-    let stage = Stage::new(&app.ui, &dir, session.clock().clone(), session.only_run()).notifying(Notifier::driving(
+    let live = LiveView::new(&app.ui, &dir, session.clock().clone(), session.only_run()).notifying(Notifier::driving(
         &app.ui,
         &app.notify,
         &dir,
     ));
-    show(stage, session.drive(gate_policy(&app.ui))?).await
+    show(live, session.drive(gate_policy(&app.ui))?).await
 }
 
 pub(crate) fn gate_policy(ui: &Ui) -> GatePolicy {
     if ui.asks { GatePolicy::Wait } else { GatePolicy::Stop }
 }
 
-pub(crate) async fn show(mut stage: Stage<'_>, mut worker: ActiveWorker) -> Result<DriveOutcome, Failure> {
+pub(crate) async fn show(mut live: LiveView<'_>, mut worker: ActiveWorker) -> Result<DriveOutcome, Failure> {
     let handle = worker.handle().clone();
-    let ending = stage.watch(Feed::Local(handle.watch()), &Teller::Local(handle), Some(&mut worker)).await?;
+    let ending = live.watch(Feed::Local(handle.watch()), &RequestSink::Local(handle), Some(&mut worker)).await?;
     let runs = worker.finish().await;
-    stage.notified().await;
+    live.notified().await;
     Ok(DriveOutcome { ending, runs: runs? })
 }
 
@@ -64,11 +64,11 @@ pub(crate) async fn follow(app: &App, dir: &Path, run: RunId) -> Outcome {
 }
 
 /// Says how a run stands that another process drives. To stop watching stops nothing.
-async fn conclude_watched(app: &App, dir: &Path, run: Option<OpenRun>, ending: Ending) -> Exit {
+async fn conclude_watched(app: &App, dir: &Path, run: Option<OpenRun>, ending: WatchEnd) -> Exit {
     let Some(run) = run else { return Exit::NeedsPerson };
-    if ending == Ending::Interrupted && run.ended.is_none() && find_worker(dir).await.is_some() {
-        app.ui.talk(&format!("run {:#} continues in its worker", run.run));
-        app.ui.talk(&format!("next: windlass status --watch {:#}", run.run));
+    if ending == WatchEnd::Interrupted && run.ended.is_none() && find_worker(dir).await.is_some() {
+        app.ui.info(&format!("run {:#} continues in its worker", run.run));
+        app.ui.info(&format!("next: windlass status --watch {:#}", run.run));
         return Exit::NeedsPerson;
     }
     conclude(app, &[run], ending)
@@ -76,16 +76,16 @@ async fn conclude_watched(app: &App, dir: &Path, run: Option<OpenRun>, ending: E
 
 /// Shows a run live while another process drives it; `false` if none does, or if it has ended.
 pub(crate) async fn watch(app: &App, run: &str) -> Result<bool, Failure> {
-    let books = app.runner.view()?;
-    let run = books.resolve(run)?;
-    if books.worker().await.is_none() || books.run(run)?.view.state.ended.is_some() {
+    let journal = app.runner.view()?;
+    let run = journal.resolve(run)?;
+    if journal.worker().await.is_none() || journal.run(run)?.view.state.ended.is_some() {
         return Ok(false);
     }
-    follow(app, &books.dir, run).await.map(|_| true)
+    follow(app, &journal.dir, run).await.map(|_| true)
 }
 
 /// Says how the runs stand and what to type next; the exit code is that of the worst.
-pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: Ending) -> Exit {
+pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
     let mut exit = Exit::Done;
     for run in runs {
         let (line, next, one) = conclusion(run, ending);
@@ -94,14 +94,14 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: Ending) -> Exit {
             // Where a run can finish what is left, that is the advice; `windlass leftovers` has the commands for doing it by hand.
             let lines = if next.iter().any(|command| command.starts_with("windlass start")) { 1 } else { usize::MAX };
             for line in change::not_reverted(held.1).iter().take(lines) {
-                app.ui.insist(line);
+                app.ui.notice(line);
             }
         }
         for line in follow_up(run) {
-            app.ui.insist(&line);
+            app.ui.notice(&line);
         }
         for command in next {
-            app.ui.insist(&format!("next: {command}"));
+            app.ui.notice(&format!("next: {command}"));
         }
         exit = worst(exit, one);
     }
@@ -116,9 +116,9 @@ fn worst(one: Exit, other: Exit) -> Exit {
     }
 }
 
-fn conclusion(run: &OpenRun, ending: Ending) -> (String, Vec<String>, Exit) {
+fn conclusion(run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
     let id = run.run;
-    let took = words::duration(run.last_at.since(run.started_at));
+    let took = format::duration(run.last_at.since(run.started_at));
     match RunStatus::of(run) {
         RunStatus::Completed => {
             let output = if let Some(RunEnd::Completed(output)) = &run.ended { result(output) } else { None };
@@ -130,21 +130,21 @@ fn conclusion(run: &OpenRun, ending: Ending) -> (String, Vec<String>, Exit) {
                 Some(RunEnd::Failed(error) | RunEnd::Cancelled(error)) => error.clone(),
                 Some(RunEnd::Completed(_)) | None => String::new(),
             };
-            let (error, again) = way_on(&error);
+            let (error, again) = split_next_command(&error);
             let again = again.map(|command| format!("{command}    # finishes the paused pools"));
             let error = if error == status.as_str() { String::new() } else { format!(": {}", local_time::local_times(&error)) };
             let next = std::iter::once(format!("windlass history {id:#}")).chain(again).collect();
             (format!("run {id:#} {status} after {took}{error}"), next, Exit::RunFailed)
         }
         RunStatus::Parked => {
-            let why = logbook::standstill(run).unwrap_or_default();
+            let why = logbook::suspension_reason(run).unwrap_or_default();
             (
                 format!("run {id:#} is parked: {}", local_time::local_times(&why)),
                 vec![format!("windlass explain {id:#}")],
                 Exit::NeedsPerson,
             )
         }
-        RunStatus::Running | RunStatus::Waiting if ending == Ending::Interrupted => {
+        RunStatus::Running | RunStatus::Waiting if ending == WatchEnd::Interrupted => {
             let step = crate::render::list::step(run).map(|step| format!(" at: {step}")).unwrap_or_default();
             (format!("run {id:#} stopped{step}. Progress is saved"), vec![format!("windlass resume {id:#}")], Exit::NeedsPerson)
         }

@@ -32,7 +32,7 @@ impl Feed {
 }
 
 /// How a person's answer reaches the run.
-pub(crate) enum Teller {
+pub(crate) enum RequestSink {
     /// The worker of this process.
     Local(WorkerHandle),
     /// Whoever holds the journal.
@@ -40,23 +40,23 @@ pub(crate) enum Teller {
 }
 
 /// Stops a worker of this process, which then ends by itself; `true` if there is none to wait for.
-pub(super) fn stop(teller: &Teller) -> bool {
-    match teller {
-        Teller::Local(handle) => {
+pub(super) fn stop(sink: &RequestSink) -> bool {
+    match sink {
+        RequestSink::Local(handle) => {
             handle.stop();
             false
         }
-        Teller::Remote(..) => true,
+        RequestSink::Remote(..) => true,
     }
 }
 
 /// Passes a request on.
-pub(super) async fn deliver(teller: &Teller, request: Request) -> Result<(), Failure> {
-    match teller {
-        Teller::Local(handle) => match handle.tell(request).await {
+pub(super) async fn deliver(sink: &RequestSink, request: Request) -> Result<(), Failure> {
+    match sink {
+        RequestSink::Local(handle) => match handle.tell(request).await {
             // Decided by somebody else in this very moment.
             Ok(Ok(()) | Err(_)) | Err(_) => Ok(()),
         },
-        Teller::Remote(runner, clock) => runner.send(request, clock).await.map(drop),
+        RequestSink::Remote(runner, clock) => runner.send(request, clock).await.map(drop),
     }
 }

@@ -7,10 +7,10 @@ use windlass_activities::condition::Severity;
 use windlass_engine::view::{RunStatus, StepKind, StepState, StepView};
 use windlass_engine::{OpenRun, Timestamp};
 
-use crate::live::board::Board;
+use crate::live::board::WatchedRun;
 use crate::live::canvas::Canvas;
-use crate::output::words;
-use crate::render::cause::{self, Outlook, Situation, rough};
+use crate::output::format;
+use crate::render::cause::{self, Situation, TimeRemaining, rough};
 use crate::render::{logbook, rollout};
 
 /// The finished steps that are named.
@@ -26,7 +26,7 @@ const WAITS: usize = 3;
 const TABLE: usize = 4;
 
 /// Draws one run.
-pub(crate) fn frame(board: &Board, now: Timestamp, canvas: &Canvas) -> Vec<String> {
+pub(crate) fn frame(board: &WatchedRun, now: Timestamp, canvas: &Canvas) -> Vec<String> {
     let situation = board.at(now);
     let mut lines = header(board, &situation, canvas);
     let (mut done, mut ahead) = (done(board, canvas), ahead(&situation, canvas));
@@ -50,34 +50,34 @@ pub(crate) fn frame(board: &Board, now: Timestamp, canvas: &Canvas) -> Vec<Strin
 }
 
 /// Draws one run among several: its head and what it is at.
-pub(crate) fn brief(board: &Board, now: Timestamp, canvas: &Canvas) -> Vec<String> {
+pub(crate) fn brief(board: &WatchedRun, now: Timestamp, canvas: &Canvas) -> Vec<String> {
     let situation = board.at(now);
     let mut lines = header(board, &situation, canvas);
     lines.extend(under_way(&situation, canvas));
     lines
 }
 
-fn header(board: &Board, situation: &Situation<'_>, canvas: &Canvas) -> Vec<String> {
+fn header(board: &WatchedRun, situation: &Situation<'_>, canvas: &Canvas) -> Vec<String> {
     let state = &board.view.state;
-    let elapsed = words::duration(board.view.ended_at.unwrap_or(situation.now).since(state.started_at));
+    let elapsed = format::duration(board.view.ended_at.unwrap_or(situation.now).since(state.started_at));
     let mut lines = vec![canvas.row(&title(state, canvas.width.saturating_sub(elapsed.len() + 2)), &elapsed, &canvas.head)];
     let status = board.view.status();
     let said = match status {
         RunStatus::Running => board.status.clone(),
         RunStatus::Waiting if board.view.open_gates().next().is_some() => Some("waiting for approval".to_owned()),
         RunStatus::Waiting => board.status.clone().or_else(|| Some("waiting".to_owned())),
-        RunStatus::Parked if state.paused.is_some() => logbook::standstill(state),
+        RunStatus::Parked if state.paused.is_some() => logbook::suspension_reason(state),
         RunStatus::Parked | RunStatus::Completed | RunStatus::Failed | RunStatus::Cancelled => Some(status.to_string()),
     };
     let cancelling = if state.cancelling && !status.is_end() { "being cancelled: " } else { "" };
-    let outlook = match situation.outlook() {
-        Outlook::Unknown => String::new(),
-        Outlook::Left(left) if left.is_zero() => String::new(),
-        Outlook::Left(left) => format!("about {} left", rough(left)),
-        Outlook::Overdue(late) => format!("overdue by {}", rough(late)),
+    let time_remaining = match situation.time_remaining() {
+        TimeRemaining::Unknown => String::new(),
+        TimeRemaining::Left(left) if left.is_zero() => String::new(),
+        TimeRemaining::Left(left) => format!("about {} left", rough(left)),
+        TimeRemaining::Overdue(late) => format!("overdue by {}", rough(late)),
     };
-    if said.is_some() || !outlook.is_empty() {
-        lines.push(canvas.row(&format!("{cancelling}{}", said.unwrap_or_default()), &outlook, &canvas.dim));
+    if said.is_some() || !time_remaining.is_empty() {
+        lines.push(canvas.row(&format!("{cancelling}{}", said.unwrap_or_default()), &time_remaining, &canvas.dim));
     }
     lines
 }
@@ -94,7 +94,7 @@ fn title(run: &OpenRun, room: usize) -> String {
     whole.find(|title| title.len() <= room).unwrap_or(title)
 }
 
-fn done(board: &Board, canvas: &Canvas) -> Vec<String> {
+fn done(board: &WatchedRun, canvas: &Canvas) -> Vec<String> {
     let over: Vec<&StepView> = board.view.steps.iter().filter(|step| step.state.is_over() && cause::is_shown(step)).collect();
     let (folded, named) = over.split_at(over.len().saturating_sub(DONE));
     let mut lines = Vec::new();
@@ -102,10 +102,10 @@ fn done(board: &Board, canvas: &Canvas) -> Vec<String> {
         let failed =
             folded.iter().filter(|step| step.state == StepState::Failed && !matches!(step.kind, StepKind::Gate { .. })).count();
         let failed = if failed == 0 { String::new() } else { format!(", {failed} of them failed") };
-        lines.push(canvas.row(&format!(" ✓ {} done{failed}", words::count(folded.len(), "step")), "", &canvas.dim));
+        lines.push(canvas.row(&format!(" ✓ {} done{failed}", format::count(folded.len(), "step")), "", &canvas.dim));
     }
     for step in named {
-        let took = step.ended_at.map(|end| words::duration(end.since(step.started_at))).unwrap_or_default();
+        let took = step.ended_at.map(|end| format::duration(end.since(step.started_at))).unwrap_or_default();
         let tries = if step.attempts > 1 { format!("attempt {}, ", step.attempts) } else { String::new() };
         let (mark, style) = match step.state {
             StepState::Failed => ("✗", &canvas.bad),
@@ -133,7 +133,7 @@ fn current(situation: &Situation<'_>, step: &StepView, canvas: &Canvas) -> Vec<S
     let mut lines = canvas.rows(&format!(" {mark} {}", step.summary), &situation.pace(step), &canvas.now);
     let below = |text: &str| canvas.text(&format!("   {text}"), &canvas.dim);
     if let StepState::RetryDue { due_at } = step.state {
-        let next = words::duration(due_at.since(situation.now));
+        let next = format::duration(due_at.since(situation.now));
         lines.extend(below(&format!("attempt {} failed, the next one is in {next}", step.attempts)));
     }
     if step.state == StepState::InDoubt {
@@ -184,7 +184,7 @@ fn ahead(situation: &Situation<'_>, canvas: &Canvas) -> Vec<String> {
         lines.push(canvas.row(&format!(" · {}{gate}", planned.summary), &expected, &canvas.dim));
     }
     if ahead.len() > AHEAD {
-        lines.push(canvas.row(&format!(" · {} more", words::count(ahead.len() - AHEAD, "step")), "", &canvas.dim));
+        lines.push(canvas.row(&format!(" · {} more", format::count(ahead.len() - AHEAD, "step")), "", &canvas.dim));
     }
     lines
 }

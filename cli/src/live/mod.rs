@@ -1,6 +1,5 @@
 //! The live view: what a run is at, drawn in place on a terminal and told line by line elsewhere.
 
-mod asker;
 mod board;
 mod canvas;
 pub(crate) mod drive;
@@ -8,14 +7,15 @@ mod feed;
 mod frame;
 pub(crate) mod notify;
 mod printed;
+mod prompt;
 mod remote;
 mod screen;
 mod signals;
-mod stage;
+mod view;
 
-pub(crate) use crate::render::cause::foresees;
-pub(crate) use board::Board;
-pub(crate) use feed::{Feed, Teller};
+pub(crate) use crate::render::cause::matches_planned;
+pub(crate) use board::WatchedRun;
+pub(crate) use feed::{Feed, RequestSink};
 pub(crate) use remote::watch_remote;
 pub(crate) use screen::Screen;
-pub(crate) use stage::{Ending, Stage};
+pub(crate) use view::{LiveView, WatchEnd};

@@ -21,10 +21,10 @@ use windlass_engine::secrets::scrub;
 use windlass_engine::view::RunStatus;
 use windlass_engine::{CommandId, RunEnd, Timestamp};
 
-use crate::live::Board;
+use crate::live::WatchedRun;
+use crate::output::format;
 use crate::output::printable::visible;
 use crate::output::ui::Ui;
-use crate::output::words;
 use crate::render::logbook;
 
 /// The option that names the command.
@@ -106,7 +106,7 @@ impl Notifier {
     }
 
     /// Calls for whatever is new in a run. Returns what went wrong with earlier calls.
-    pub(crate) fn look(&mut self, board: &Board, now: Timestamp) -> Vec<String> {
+    pub(crate) fn poll(&mut self, board: &WatchedRun, now: Timestamp) -> Vec<String> {
         let needs = needs(board, now);
         let run = board.view.state.run.to_string();
         // The reasons of a wait come and go: what is stuck has called until its step is over.
@@ -158,7 +158,7 @@ fn stuck_key(run: &str, step: CommandId) -> String {
 }
 
 /// What needs a person in a run now, and its end.
-fn needs(board: &Board, now: Timestamp) -> Vec<Need> {
+fn needs(board: &WatchedRun, now: Timestamp) -> Vec<Need> {
     let state = &board.view.state;
     let (run, short) = (state.run.to_string(), format!("{:#}", state.run));
     let need = |event, key: String, gate: &str, text: &str, next: String| Need {
@@ -169,12 +169,12 @@ fn needs(board: &Board, now: Timestamp) -> Vec<Need> {
             workflow: state.workflow.clone(),
             cluster: state.cluster.clone().unwrap_or_default(),
             gate: gate.to_owned(),
-            text: words::one_line(text, LONGEST_TEXT),
+            text: format::one_line(text, LONGEST_TEXT),
             next,
         },
     };
     if let Some(end) = &state.ended {
-        let took = words::duration(state.last_at.since(state.started_at));
+        let took = format::duration(state.last_at.since(state.started_at));
         let (why, next) = match end {
             RunEnd::Completed(_) => (String::new(), String::new()),
             RunEnd::Failed(error) | RunEnd::Cancelled(error) => (format!(": {error}"), format!("windlass history {short}")),

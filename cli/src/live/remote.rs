@@ -7,25 +7,25 @@ use windlass_engine::{OpenRun, RunId};
 use windlass_runner::Failure;
 
 use crate::app::App;
-use crate::live::feed::{Feed, Teller};
+use crate::live::feed::{Feed, RequestSink};
 use crate::live::notify::Notifier;
-use crate::live::stage::{Ending, Stage};
+use crate::live::view::{LiveView, WatchEnd};
 
 /// Shows a run until it needs nothing more from its worker, the worker stops, or the person leaves. Returns how the run then stands; nothing
 /// if the journal has no such run.
 ///
 /// # Errors
 /// When no worker holds the journal in `dir`.
-pub(crate) async fn watch_remote(app: &App, dir: &Path, run: RunId) -> Result<(Ending, Option<OpenRun>), Failure> {
+pub(crate) async fn watch_remote(app: &App, dir: &Path, run: RunId) -> Result<(WatchEnd, Option<OpenRun>), Failure> {
     let clock = app.clock();
     let watch = Remote::connect(dir).await?.watch().await?;
     // Asked for once the stream is open: a wait that has nothing new to report would stay blank.
     let progress = Remote::connect(dir).await?.progress().await?;
-    let mut stage = Stage::new(&app.ui, dir, clock.clone(), Some(run))
+    let mut live = LiveView::new(&app.ui, dir, clock.clone(), Some(run))
         .with_progress(progress)
         .notifying(Notifier::following(&app.ui, &app.notify));
-    let teller = Teller::Remote(app.runner.clone(), clock);
-    let ending = stage.watch(Feed::Remote(watch), &teller, None).await?;
-    stage.notified().await;
-    Ok((ending, stage.view(run).map(|view| view.state.clone())))
+    let sink = RequestSink::Remote(app.runner.clone(), clock);
+    let ending = live.watch(Feed::Remote(watch), &sink, None).await?;
+    live.notified().await;
+    Ok((ending, live.view(run).map(|view| view.state.clone())))
 }

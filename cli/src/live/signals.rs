@@ -2,11 +2,11 @@
 
 use rustix::process::Signal as Number;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use windlass_runner::{Failure, Kind};
+use windlass_runner::{Failure, FailureClass};
 
 /// What arrived.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Told {
+pub(crate) enum ProcessSignal {
     /// Ctrl-C or SIGTERM.
     Stop,
     /// `fg`, after Ctrl-Z: other things were printed in between.
@@ -24,18 +24,18 @@ impl Signals {
     /// Begins to listen.
     pub(crate) fn new() -> Result<Self, Failure> {
         let listen = |kind: SignalKind| {
-            signal(kind).map_err(|e| Failure::new(Kind::Failed, format!("can't listen for signals: {e}"), "retry"))
+            signal(kind).map_err(|e| Failure::new(FailureClass::Failed, format!("can't listen for signals: {e}"), "retry"))
         };
         let cont = SignalKind::from_raw(Number::CONT.as_raw());
         Ok(Self { int: listen(SignalKind::interrupt())?, term: listen(SignalKind::terminate())?, cont: listen(cont)? })
     }
 
     /// The next one.
-    pub(crate) async fn next(&mut self) -> Told {
+    pub(crate) async fn next(&mut self) -> ProcessSignal {
         tokio::select! {
-            _ = self.int.recv() => Told::Stop,
-            _ = self.term.recv() => Told::Stop,
-            _ = self.cont.recv() => Told::Continue,
+            _ = self.int.recv() => ProcessSignal::Stop,
+            _ = self.term.recv() => ProcessSignal::Stop,
+            _ = self.cont.recv() => ProcessSignal::Continue,
         }
     }
 }

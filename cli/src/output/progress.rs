@@ -9,11 +9,11 @@ use crate::output::ui::Ui;
 
 /// Shows each read of a cluster until it is dropped. Nothing of it when stderr is no terminal.
 #[must_use]
-pub(crate) struct Reading {
+pub(crate) struct ReadProgress {
     line: Arc<Mutex<Option<Term>>>,
 }
 
-impl Reading {
+impl ReadProgress {
     pub(crate) fn of(cluster: &Cluster, ui: &Ui) -> Self {
         let line = Arc::new(Mutex::new(ui.draws.then(Term::stderr)));
         let shown = line.clone();
@@ -29,7 +29,7 @@ impl Reading {
     }
 }
 
-impl Drop for Reading {
+impl Drop for ReadProgress {
     fn drop(&mut self) {
         if let Some(term) = self.line.lock().unwrap_or_else(PoisonError::into_inner).take() {
             let _ = term.clear_line();

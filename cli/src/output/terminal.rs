@@ -5,11 +5,11 @@ use std::io::{self, Write};
 
 /// Writes a line to a stream, or to the terminal if nothing reads the stream any more: Ctrl-C ends the `tee` behind a pipe first, and what
 /// to type next is said after that.
-pub(crate) fn say(line: &str, stream: &mut dyn Write) {
-    say_or(line, stream, || OpenOptions::new().write(true).open("/dev/tty"));
+pub(crate) fn print(line: &str, stream: &mut dyn Write) {
+    print_or(line, stream, || OpenOptions::new().write(true).open("/dev/tty"));
 }
 
-fn say_or<T: Write>(line: &str, stream: &mut dyn Write, terminal: impl FnOnce() -> io::Result<T>) {
+fn print_or<T: Write>(line: &str, stream: &mut dyn Write, terminal: impl FnOnce() -> io::Result<T>) {
     let line = format!("{line}\n");
     let said = stream.write_all(line.as_bytes()).and_then(|()| stream.flush());
     if said.is_err_and(|error| error.kind() == io::ErrorKind::BrokenPipe) {
@@ -28,9 +28,9 @@ mod tests {
     fn a_line_reaches_the_terminal_when_the_pipe_has_no_reader() {
         let (reader, mut pipe) = io::pipe().expect("a pipe");
         let mut terminal = Vec::new();
-        say_or("one", &mut pipe, || Ok(&mut terminal));
+        print_or("one", &mut pipe, || Ok(&mut terminal));
         drop::<PipeReader>(reader);
-        say_or("next: windlass resume", &mut pipe, || Ok(&mut terminal));
+        print_or("next: windlass resume", &mut pipe, || Ok(&mut terminal));
         assert_eq!(String::from_utf8_lossy(&terminal), "next: windlass resume\n");
     }
 }

@@ -6,7 +6,7 @@ use clap::ValueEnum;
 use console::{Style, Term};
 use serde::Serialize;
 use windlass_engine::secrets::scrub;
-use windlass_runner::{Failure, Kind};
+use windlass_runner::{Failure, FailureClass};
 
 use crate::output::printable::{Printable, visible};
 use crate::output::terminal;
@@ -83,7 +83,7 @@ impl Ui {
     }
 
     /// Repeats the most important sentence of a page that was too tall for the terminal.
-    pub(crate) fn keep_in_sight(&self, page: &str, headline: &str) -> Result<(), Failure> {
+    pub(crate) fn repeat_headline(&self, page: &str, headline: &str) -> Result<(), Failure> {
         let (rows, columns) = self.out.term.size();
         if !self.out.term.is_term() || page.lines().count() < usize::from(rows) {
             return Ok(());
@@ -103,7 +103,7 @@ impl Ui {
             Ok(()) => Ok(()),
             Err(e) if e.kind() == std::io::ErrorKind::BrokenPipe => std::process::exit(0),
             Err(e) => Err(Failure::new(
-                Kind::Failed,
+                FailureClass::Failed,
                 format!("writing to stdout: {e}"),
                 "free up disk space or write elsewhere, then retry",
             )),
@@ -127,31 +127,31 @@ impl Ui {
     }
 
     /// Writes a line to stderr; with `--quiet`, nothing.
-    pub(crate) fn talk(&self, line: &str) {
+    pub(crate) fn info(&self, line: &str) {
         if !self.quiet() {
-            self.insist(line);
+            self.notice(line);
         }
     }
 
     /// Writes a line to stderr, with `--quiet` too: a result, a question and what it is about, an error.
-    pub(crate) fn insist(&self, line: &str) {
+    pub(crate) fn notice(&self, line: &str) {
         self.page(&visible(line));
     }
 
     /// Writes lines that were laid out by us to stderr, with `--quiet` too.
     pub(crate) fn page(&self, lines: &str) {
-        self.say(&Printable::of(lines));
+        self.print(&Printable::of(lines));
     }
 
-    fn say(&self, lines: &Printable) {
-        terminal::say(&lines.to_string(), &mut &self.err.term);
+    fn print(&self, lines: &Printable) {
+        terminal::print(&lines.to_string(), &mut &self.err.term);
     }
 
-    /// Writes sentences to stderr as [`insist`](Self::insist) does, broken between words where a terminal would break them anywhere.
+    /// Writes sentences to stderr as [`notice`](Self::notice) does, broken between words where a terminal would break them anywhere.
     pub(crate) fn prose(&self, text: &str) {
         let width = self.err.term.is_term().then(|| usize::from(self.err.term.size().1));
         for line in &wrap(text, width.unwrap_or(usize::MAX), 2) {
-            self.insist(line);
+            self.notice(line);
         }
     }
 
@@ -169,8 +169,8 @@ impl Ui {
     }
 
     /// Asks the person at the terminal; only a clear yes is one. Reads beside the event loop, so that Ctrl-C works.
-    pub(crate) async fn agrees(&self, question: &str) -> bool {
-        self.insist(question);
+    pub(crate) async fn confirm(&self, question: &str) -> bool {
+        self.notice(question);
         let read = tokio::task::spawn_blocking(|| {
             let mut line = String::new();
             let read = std::io::stdin().read_line(&mut line);
@@ -184,8 +184,8 @@ impl Ui {
         let red = self.on_err(Style::new().red().bold());
         let width = self.err.term.is_term().then(|| usize::from(self.err.term.size().1));
         let message = wrap(&format!("error: {}", scrub(&failure.message)), width.unwrap_or(usize::MAX), 7).join("\n");
-        self.say(&Printable::default().styled("error:", &red).plain(message.trim_start_matches("error:")));
-        self.insist(&format!("next: {}", scrub(&failure.next)));
+        self.print(&Printable::default().styled("error:", &red).plain(message.trim_start_matches("error:")));
+        self.notice(&format!("next: {}", scrub(&failure.next)));
     }
 
     /// A style that holds on stdout only if that shows colours.
@@ -205,5 +205,5 @@ impl Ui {
 }
 
 fn unprintable(error: &dyn std::fmt::Display) -> Failure {
-    Failure::new(Kind::Failed, format!("the data can't be printed: {error}"), "try another format with -o")
+    Failure::new(FailureClass::Failed, format!("the data can't be printed: {error}"), "try another format with -o")
 }

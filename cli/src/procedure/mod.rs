@@ -6,7 +6,7 @@ mod terms;
 
 use central::{CentralArgs, CentralReplaceArgs};
 use clap::{Args, Subcommand};
-use network::{BegunArgs, BegunKuryrArgs, FromKuryrArgs, OrLive, ToOvnArgs, ToSdnArgs};
+use network::{FromKuryrArgs, ManualArgs, ManualKuryrArgs, OrLive, ToOvnArgs, ToSdnArgs};
 use terms::TermsArgs;
 use windlass_activities::parse;
 use windlass_activities::update::target::Wanted;
@@ -46,21 +46,21 @@ pub(crate) enum Procedure {
 
 /// The workflows that continue what was started by hand.
 #[derive(Subcommand, Clone, Debug)]
-pub(crate) enum Begun {
+pub(crate) enum ManualProcedure {
     /// Continue a migration from OpenShift SDN to OVN-Kubernetes
-    SdnToOvn(OrLive<BegunArgs>),
+    SdnToOvn(OrLive<ManualArgs>),
     /// Continue a migration back from OVN-Kubernetes to OpenShift SDN
-    OvnToSdn(OrLive<BegunArgs>),
+    OvnToSdn(OrLive<ManualArgs>),
     /// Continue a migration from Kuryr to OVN-Kubernetes
-    KuryrToOvn(BegunKuryrArgs),
+    KuryrToOvn(ManualKuryrArgs),
 }
 
-impl Begun {
+impl ManualProcedure {
     /// The workflow that goes on with it.
     pub(crate) fn procedure(&self) -> Procedure {
         match self {
-            Self::SdnToOvn(args) => Procedure::SdnToOvn(args.map(BegunArgs::to_ovn)),
-            Self::OvnToSdn(args) => Procedure::OvnToSdn(args.map(BegunArgs::to_sdn)),
+            Self::SdnToOvn(args) => Procedure::SdnToOvn(args.map(ManualArgs::to_ovn)),
+            Self::OvnToSdn(args) => Procedure::OvnToSdn(args.map(ManualArgs::to_sdn)),
             Self::KuryrToOvn(args) => Procedure::KuryrToOvn(args.kuryr()),
         }
     }

@@ -118,23 +118,23 @@ struct CommonArgs {
 
 /// The arguments of a migration that was started by hand: the cluster has the settings of the new plugin already.
 #[derive(clap::Args, Clone, Debug)]
-pub(crate) struct BegunArgs {
+pub(crate) struct ManualArgs {
     #[command(flatten)]
     common: CommonArgs,
 }
 
 /// The arguments of a migration from Kuryr that was started by hand.
 #[derive(clap::Args, Clone, Debug)]
-pub(crate) struct BegunKuryrArgs {
+pub(crate) struct ManualKuryrArgs {
     #[command(flatten)]
     os_cloud: CloudArg,
     #[command(flatten)]
-    begun: BegunArgs,
+    started: ManualArgs,
 }
 
-impl BegunKuryrArgs {
+impl ManualKuryrArgs {
     pub(super) fn kuryr(&self) -> FromKuryrArgs {
-        FromKuryrArgs { os_cloud: self.os_cloud.clone(), to_ovn: self.begun.to_ovn() }
+        FromKuryrArgs { os_cloud: self.os_cloud.clone(), to_ovn: self.started.to_ovn() }
     }
 }
 
@@ -146,7 +146,7 @@ struct CloudArg {
     os_cloud: String,
 }
 
-impl BegunArgs {
+impl ManualArgs {
     pub(super) fn to_ovn(&self) -> ToOvnArgs {
         ToOvnArgs {
             mtu: None,

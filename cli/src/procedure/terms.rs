@@ -12,12 +12,12 @@ use windlass_activities::update::health::HealthProbes;
 use windlass_cluster::shell;
 use windlass_engine::Json;
 use windlass_engine::secrets::scrub;
-use windlass_runner::{Failure, Kind, current_user, refuse_missing_programs};
+use windlass_runner::{Failure, FailureClass, current_user, refuse_missing_programs};
 use windlass_workflows::Terms;
 
 use crate::args::calendar::CalendarArgs;
 use crate::files::text_file;
-use crate::output::words;
+use crate::output::format;
 
 /// The heading of these options.
 const TERMS: &str = "When and how";
@@ -137,7 +137,7 @@ impl TermsArgs {
         }
         let spread = |text: &Option<String>, option: &str| -> Result<Spread, Failure> {
             let Some(text) = text else { return Ok(Spread { p50_seconds: 0, p90_seconds: 0 }) };
-            let most = words::parse_duration(text).map_err(|e| Failure::usage(e, format!("write it as in: --{option} 4h")))?;
+            let most = format::parse_duration(text).map_err(|e| Failure::usage(e, format!("write it as in: --{option} 4h")))?;
             Ok(half_of(most))
         };
         let (hop, node) = (spread(&self.expect_hop, "expect-hop")?, spread(&self.expect_node, "expect-node")?);
@@ -149,16 +149,16 @@ impl TermsArgs {
 pub(crate) fn accepted_in(input: &Json) -> Vec<AcceptedCheck> {
     #[derive(Default, Deserialize)]
     #[serde(default)]
-    struct Settled {
+    struct RecordedTerms {
         accepted_checks: Vec<AcceptedCheck>,
     }
     #[derive(Default, Deserialize)]
     #[serde(default)]
-    struct Input {
-        terms: Settled,
+    struct RecordedInput {
+        terms: RecordedTerms,
     }
     // Other workflows have other terms, or none.
-    input.to::<Input>().unwrap_or_default().terms.accepted_checks
+    input.to::<RecordedInput>().unwrap_or_default().terms.accepted_checks
 }
 
 /// The command line as it was typed, quoted for a shell.
@@ -211,7 +211,7 @@ fn read_canary(text: &str) -> Result<CanarySpec, Failure> {
         return Err(Failure::usage(format!("there is no file {text}"), next));
     }
     let otherwise = "write it as in: --canary canary=10%,second=30%";
-    CanarySpec::from_flag(text).map_err(|error| Failure::with_advice(Kind::Usage, &error.to_string(), otherwise))
+    CanarySpec::from_flag(text).map_err(|error| Failure::with_advice(FailureClass::Usage, &error.to_string(), otherwise))
 }
 
 fn read_probes(path: &Path) -> Result<HealthProbes, Failure> {

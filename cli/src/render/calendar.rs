@@ -5,11 +5,11 @@ use serde_json::{Value, json};
 use windlass_activities::windows::{Blackout, Calendar, Placement, Window};
 use windlass_engine::Timestamp;
 
-use crate::output::words::{self, Lines as _};
+use crate::output::format::{self, PushLine as _};
 
 /// What a calendar has ahead.
 #[derive(PartialEq, Debug)]
-enum Row<'a> {
+enum CalendarRow<'a> {
     /// Work is allowed.
     Open(Window),
     /// A blackout, which takes away so many of the windows that are shown, or parts of them.
@@ -50,7 +50,7 @@ pub(crate) fn text(calendar: &Calendar, now: Timestamp, windows: usize, steps: &
     text
 }
 
-impl Row<'_> {
+impl CalendarRow<'_> {
     fn planned<'s>(&self, steps: &'s [Planned]) -> impl Iterator<Item = &'s Planned> {
         let window = match self {
             Self::Open(window) => Some(*window),
@@ -64,25 +64,25 @@ impl Row<'_> {
 pub(crate) fn value(calendar: &Calendar, now: Timestamp, windows: usize, steps: &[Planned]) -> Value {
     let rows = rows(calendar, now, windows, steps);
     let open = rows.iter().filter_map(|row| match row {
-        Row::Open(window) => Some(json!({
-            "begins": words::rfc3339(window.begins),
-            "ends": words::rfc3339(window.ends),
+        CalendarRow::Open(window) => Some(json!({
+            "begins": format::rfc3339(window.begins),
+            "ends": format::rfc3339(window.ends),
             "local_begins": calendar.local(window.begins).to_rfc3339(),
             "local_ends": calendar.local(window.ends).to_rfc3339(),
             "seconds": window.ends.since(window.begins).as_secs(),
             "open": is_open(*window, now),
             "steps": row.planned(steps).map(planned_value).collect::<Vec<_>>(),
         })),
-        Row::Closed(..) => None,
+        CalendarRow::Closed(..) => None,
     });
     let closed = rows.iter().filter_map(|row| match row {
-        Row::Closed(blackout, windows) => Some(json!({
+        CalendarRow::Closed(blackout, windows) => Some(json!({
             "first": blackout.first.to_string(),
             "last": blackout.last.to_string(),
             "reason": blackout.reason,
             "windows": windows,
         })),
-        Row::Open(_) => None,
+        CalendarRow::Open(_) => None,
     });
     let (open, closed): (Vec<Value>, Vec<Value>) = (open.collect(), closed.collect());
     json!({"zone": calendar.zone, "windows": open, "blackouts": closed})
@@ -90,55 +90,56 @@ pub(crate) fn value(calendar: &Calendar, now: Timestamp, windows: usize, steps: 
 
 fn planned_value(planned: &Planned) -> Value {
     let Placement { begin_at, latest_start, .. } = planned.placement;
-    json!({"step": planned.step, "begin_at": words::rfc3339(begin_at), "latest_start": words::rfc3339(latest_start)})
+    json!({"step": planned.step, "begin_at": format::rfc3339(begin_at), "latest_start": format::rfc3339(latest_start)})
 }
 
-fn rows<'a>(calendar: &'a Calendar, now: Timestamp, windows: usize, steps: &[Planned]) -> Vec<Row<'a>> {
+fn rows<'a>(calendar: &'a Calendar, now: Timestamp, windows: usize, steps: &[Planned]) -> Vec<CalendarRow<'a>> {
     let (mut rows, mut open) = (Vec::new(), 0);
     let last = steps.iter().map(|planned| planned.placement.begin_at).max();
     for entry in calendar.agenda(now) {
         match (entry.blackout, rows.last_mut()) {
-            (Some(blackout), Some(Row::Closed(last, count))) if *last == blackout => *count += 1,
-            (Some(blackout), _) => rows.push(Row::Closed(blackout, 1)),
+            (Some(blackout), Some(CalendarRow::Closed(last, count))) if *last == blackout => *count += 1,
+            (Some(blackout), _) => rows.push(CalendarRow::Closed(blackout, 1)),
             (None, _) if open >= windows && last.is_none_or(|last| last < entry.window.begins) => break,
             (None, _) => {
                 open += 1;
-                rows.push(Row::Open(entry.window));
+                rows.push(CalendarRow::Open(entry.window));
             }
         }
     }
     // All of them, so that a person sees the days that were understood.
     let today = calendar.local(now).date_naive();
-    let is_shown =
-        |rows: &[Row], blackout: &Blackout| rows.iter().any(|row| matches!(row, Row::Closed(shown, _) if *shown == blackout));
+    let is_shown = |rows: &[CalendarRow], blackout: &Blackout| {
+        rows.iter().any(|row| matches!(row, CalendarRow::Closed(shown, _) if *shown == blackout))
+    };
     for blackout in calendar.blackouts.iter().filter(|blackout| blackout.last >= today) {
         if !is_shown(&rows, blackout) {
-            rows.push(Row::Closed(blackout, 0));
+            rows.push(CalendarRow::Closed(blackout, 0));
         }
     }
     rows.sort_by_key(|row| match row {
-        Row::Open(window) => calendar.local(window.begins).naive_local(),
-        Row::Closed(blackout, _) => blackout.first.into(),
+        CalendarRow::Open(window) => calendar.local(window.begins).naive_local(),
+        CalendarRow::Closed(blackout, _) => blackout.first.into(),
     });
     rows
 }
 
 /// When, how long, when in UTC, and a remark.
-fn columns(calendar: &Calendar, now: Timestamp, row: &Row) -> [String; 4] {
+fn columns(calendar: &Calendar, now: Timestamp, row: &CalendarRow) -> [String; 4] {
     match row {
-        Row::Open(window) => {
+        CalendarRow::Open(window) => {
             let (begins, ends) = (calendar.local(window.begins), calendar.local(window.ends));
             // After six days the name of a day is that of another one.
             let end = if ends - begins < TimeDelta::days(6) { "%a %H:%M" } else { "%a %Y-%m-%d %H:%M" };
             let local = format!("{} to {}", begins.format("%a %Y-%m-%d %H:%M"), ends.format(end));
             let [begins_utc, ends_utc] = [window.begins, window.ends].map(|at| at.to_datetime().format("%m-%d %H:%M"));
-            let length = words::duration(window.ends.since(window.begins));
-            let open = is_open(*window, now).then(|| format!("open now, {} left", words::duration(window.ends.since(now))));
+            let length = format::duration(window.ends.since(window.begins));
+            let open = is_open(*window, now).then(|| format!("open now, {} left", format::duration(window.ends.since(now))));
             let change = (begins.offset() != ends.offset()).then(|| "clocks change".to_owned());
             let remark = [open, change].into_iter().flatten().collect::<Vec<_>>().join("; ");
             [local, length, format!("{begins_utc} to {ends_utc} UTC"), remark]
         }
-        Row::Closed(blackout, windows) => {
+        CalendarRow::Closed(blackout, windows) => {
             let days = if blackout.first == blackout.last {
                 blackout.first.format("%a %Y-%m-%d").to_string()
             } else {
@@ -146,7 +147,7 @@ fn columns(calendar: &Calendar, now: Timestamp, row: &Row) -> [String; 4] {
             };
             let length = format!("{} d", (blackout.last - blackout.first).num_days() + 1);
             let reason = if blackout.reason.is_empty() { String::new() } else { format!(": {}", blackout.reason) };
-            let cut = if *windows == 0 { String::new() } else { format!("; {} cut", words::count(*windows, "window")) };
+            let cut = if *windows == 0 { String::new() } else { format!("; {} cut", format::count(*windows, "window")) };
             [days, length, String::new(), format!("no work{reason}{cut}")]
         }
     }

@@ -9,7 +9,7 @@ use windlass_engine::{Activity as _, Progress, Timestamp};
 use windlass_workflows::foresight::LATER;
 use windlass_workflows::{PlannedStep, WINDOW_SIGNAL};
 
-use crate::output::words;
+use crate::output::format;
 
 /// What is known of a run at one moment.
 #[derive(Clone, Copy)]
@@ -24,7 +24,7 @@ pub(crate) struct Situation<'a> {
 
 /// When a run is done, as far as its plan tells.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Outlook {
+pub(crate) enum TimeRemaining {
     /// The plan says nothing.
     Unknown,
     /// After so long, in one of two cases.
@@ -110,7 +110,7 @@ impl<'a> Situation<'a> {
 
     /// What the plan expects of a step; nothing of one that takes a moment.
     fn expected(&self, step: &StepView) -> Option<&'a PlannedStep> {
-        self.planned.iter().find(|planned| foresees(planned, &step.summary)).filter(|planned| planned.p50_seconds > SHORT)
+        self.planned.iter().find(|planned| matches_planned(planned, &step.summary)).filter(|planned| planned.p50_seconds > SHORT)
     }
 
     /// By how much a step is late.
@@ -138,7 +138,7 @@ impl<'a> Situation<'a> {
     pub(crate) fn ahead(&self) -> &'a [PlannedStep] {
         let mut rest = self.planned;
         for step in &self.view.steps {
-            if let Some(at) = rest.iter().position(|planned| foresees(planned, &step.summary)) {
+            if let Some(at) = rest.iter().position(|planned| matches_planned(planned, &step.summary)) {
                 rest = &rest[at + 1..];
             }
         }
@@ -146,21 +146,21 @@ impl<'a> Situation<'a> {
     }
 
     /// When the run is done.
-    pub(crate) fn outlook(&self) -> Outlook {
+    pub(crate) fn time_remaining(&self) -> TimeRemaining {
         if self.planned.is_empty() || self.view.status().is_end() {
-            return Outlook::Unknown;
+            return TimeRemaining::Unknown;
         }
         if let Some(late) = self.steps().into_iter().filter_map(|step| self.overdue(step)).max() {
-            return Outlook::Overdue(late);
+            return TimeRemaining::Overdue(late);
         }
         // Until the problem is solved, nothing tells when the run is done.
         if self.cause().is_some_and(|cause| cause.severity == Severity::Problem) {
-            return Outlook::Unknown;
+            return TimeRemaining::Unknown;
         }
         let expected = |step: &StepView| Duration::from_secs(self.expected(step).map_or(0, |planned| planned.p50_seconds));
         let under_way = self.steps().into_iter().map(|step| expected(step).saturating_sub(self.now.since(step.started_at)));
         let ahead = self.ahead().iter().map(|planned| Duration::from_secs(planned.p50_seconds));
-        Outlook::Left(under_way.sum::<Duration>() + ahead.sum::<Duration>())
+        TimeRemaining::Left(under_way.sum::<Duration>() + ahead.sum::<Duration>())
     }
 
     /// Why the run needs a person now, in words that stay the same while it does: a gate, a parked run, a lasting problem, or a step that
@@ -215,9 +215,9 @@ fn is_watch(step: &StepView) -> bool {
 const ACKNOWLEDGE: &str = "acknowledge ";
 
 /// Whether a planned step is the step of a run: a plan is made by the workflow itself, so the words are the same.
-pub(crate) fn foresees(planned: &PlannedStep, begun: &str) -> bool {
-    let unknown_then = planned.summary.ends_with(LATER) && begun.starts_with(ACKNOWLEDGE);
-    planned.summary == begun || unknown_then
+pub(crate) fn matches_planned(planned: &PlannedStep, started: &str) -> bool {
+    let unknown_then = planned.summary.ends_with(LATER) && started.starts_with(ACKNOWLEDGE);
+    planned.summary == started || unknown_then
 }
 
 /// What was reported, as it is or read off the text: an older worker, and most activities, report only that.
@@ -261,7 +261,7 @@ pub(crate) fn is_in_table(finding: &Finding, rollouts: &[PoolRollout]) -> bool {
 /// A duration as far as it matters: seconds only below two minutes.
 pub(crate) fn rough(length: Duration) -> String {
     let seconds = length.as_secs();
-    words::duration(Duration::from_secs(if seconds < 120 { seconds } else { seconds - seconds % 60 }))
+    format::duration(Duration::from_secs(if seconds < 120 { seconds } else { seconds - seconds % 60 }))
 }
 
 #[cfg(test)]

@@ -2,16 +2,16 @@
 
 use windlass_engine::HeldChange;
 
-use crate::output::words;
+use crate::output::format;
 
 /// What is changed: `pool infra is paused`.
-pub(crate) fn what(change: &HeldChange) -> String {
-    format!("{}{}", split(&change.text).0, words::was(&change.prior))
+pub(crate) fn describe(change: &HeldChange) -> String {
+    format!("{}{}", split(&change.text).0, format::was(&change.prior))
 }
 
 /// The same with the way to revert it; the command has a line of its own, so that it can be copied.
-pub(crate) fn with_way_back(change: &HeldChange) -> Vec<String> {
-    let mut lines = vec![what(change)];
+pub(crate) fn with_revert_command(change: &HeldChange) -> Vec<String> {
+    let mut lines = vec![describe(change)];
     if let Some((how, command)) = split(&change.text).1 {
         lines.extend([format!("  {how}:"), format!("  {command}")]);
     }
@@ -20,19 +20,22 @@ pub(crate) fn with_way_back(change: &HeldChange) -> Vec<String> {
 
 /// The same for a run that has ended.
 pub(crate) fn not_reverted(change: &HeldChange) -> Vec<String> {
-    let mut lines = with_way_back(change);
+    let mut lines = with_revert_command(change);
     lines[0].insert_str(0, "not reverted: ");
     lines
 }
 
 /// The texts of workflows say `X is so. To revert it by hand, …: COMMAND`; those of earlier builds `X is so; by hand: COMMAND`.
 fn split(text: &str) -> (&str, Option<(&str, &str)>) {
-    let parted = text.split_once(". To ").map(|(what, _)| what).or_else(|| text.split_once("; by hand: ").map(|(what, _)| what));
-    let way = parted.map(|what| (what, text[what.len()..].trim_start_matches(['.', ';', ' '])));
+    let parted = text
+        .split_once(". To ")
+        .map(|(describe, _)| describe)
+        .or_else(|| text.split_once("; by hand: ").map(|(describe, _)| describe));
+    let way = parted.map(|describe| (describe, text[describe.len()..].trim_start_matches(['.', ';', ' '])));
     // Some changes are not reverted by one command.
     let is_command = |(how, rest): &(&str, &str)| how.contains("by hand") || rest.starts_with("windlass adopt-procedure");
-    let way = way.and_then(|(what, way)| Some((what, way.split_once(": ").filter(is_command)?)));
-    way.map_or((text, None), |(what, way)| (what, Some(way)))
+    let way = way.and_then(|(describe, way)| Some((describe, way.split_once(": ").filter(is_command)?)));
+    way.map_or((text, None), |(describe, way)| (describe, Some(way)))
 }
 
 #[cfg(test)]
@@ -46,7 +49,7 @@ mod tests {
         let check = |text: &str, prior: &serde_json::Value, expect: &[&str]| {
             let since = Timestamp::from_micros(0);
             let change = HeldChange { text: text.to_owned(), prior: Json::of(prior).unwrap(), since };
-            assert_eq!(with_way_back(&change), expect);
+            assert_eq!(with_revert_command(&change), expect);
         };
         let patch = "oc patch mcp/infra -p '{\"spec\":{\"paused\":false}}'";
         check(

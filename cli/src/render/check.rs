@@ -8,7 +8,7 @@ use crate::render::columns::columns;
 
 /// What this build would do with a run; a public contract.
 #[derive(Serialize)]
-pub(crate) struct Verdict {
+pub(crate) struct ReplayCheck {
     pub(crate) run: RunId,
     workflow: String,
     /// The workflow's revision when the run was created.
@@ -18,7 +18,7 @@ pub(crate) struct Verdict {
     /// The build that drove the run last.
     build: String,
     events: usize,
-    verdict: Judgement,
+    verdict: ReplayVerdict,
     /// What the run needs and this build does not have.
     lacks: Vec<String>,
     /// What the run would be parked with.
@@ -28,12 +28,12 @@ pub(crate) struct Verdict {
 /// Whether the run would go on.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-enum Judgement {
+enum ReplayVerdict {
     Replays,
     WouldPark,
 }
 
-impl Verdict {
+impl ReplayCheck {
     /// Replays a history, as closely as it can be done; `None` if it is none.
     pub(crate) fn of(history: Vec<Record>, registry: &Registry) -> Option<Self> {
         let state = OpenRun::fold(&history)?;
@@ -56,7 +56,7 @@ impl Verdict {
             workflow: state.workflow,
             build,
             events,
-            verdict: if message.is_some() { Judgement::WouldPark } else { Judgement::Replays },
+            verdict: if message.is_some() { ReplayVerdict::WouldPark } else { ReplayVerdict::Replays },
             lacks,
             message,
         })
@@ -64,7 +64,7 @@ impl Verdict {
 
     /// Whether the run would go on.
     pub(crate) fn is_good(&self) -> bool {
-        self.verdict == Judgement::Replays
+        self.verdict == ReplayVerdict::Replays
     }
 }
 
@@ -86,7 +86,7 @@ fn lacks(state: &OpenRun, registry: &Registry) -> Vec<String> {
 }
 
 /// One line a run, and below it what it would be parked with.
-pub(crate) fn table(verdicts: &[Verdict], width: Option<usize>) -> String {
+pub(crate) fn table(verdicts: &[ReplayCheck], width: Option<usize>) -> String {
     let header = ["RUN", "WORKFLOW", "REVISION", "HERE", "BUILD", "EVENTS", "RESULT"].map(str::to_owned);
     let rows: Vec<[String; 7]> = std::iter::once(header).chain(verdicts.iter().map(cells)).collect();
     let messages =
@@ -94,10 +94,10 @@ pub(crate) fn table(verdicts: &[Verdict], width: Option<usize>) -> String {
     columns(&rows, width) + &messages.collect::<String>()
 }
 
-fn cells(verdict: &Verdict) -> [String; 7] {
+fn cells(verdict: &ReplayCheck) -> [String; 7] {
     let judgement = match verdict.verdict {
-        Judgement::Replays => "can continue",
-        Judgement::WouldPark => "would park",
+        ReplayVerdict::Replays => "can continue",
+        ReplayVerdict::WouldPark => "would park",
     };
     [
         format!("{:#}", verdict.run),

@@ -6,29 +6,29 @@ use serde::Serialize;
 use windlass_engine::view::{RunView, StepKind, StepView};
 use windlass_workflows::{Plan, PlannedStep};
 
-use crate::live::foresees;
-use crate::output::words::{self, Lines as _};
+use crate::live::matches_planned;
+use crate::output::format::{self, PushLine as _};
 
 /// A plan beside the run that carried it out.
 #[derive(Serialize)]
 #[serde(transparent)]
-pub(crate) struct Comparison(Vec<Line>);
+pub(crate) struct Comparison(Vec<StepComparison>);
 
 /// One planned step and what became of it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-struct Line {
+struct StepComparison {
     step: String,
     p50_seconds: u64,
     p90_seconds: u64,
     /// What it took; none if no step of the run was it.
     actual_seconds: Option<u64>,
-    verdict: Verdict,
+    verdict: TimingVerdict,
 }
 
 /// How a step went, as its plan saw it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
-enum Verdict {
+enum TimingVerdict {
     /// As in one of two cases.
     WithinP50,
     /// As in nine of ten cases.
@@ -51,7 +51,7 @@ impl Comparison {
     pub(crate) fn of(plan: &Plan, view: &RunView) -> Self {
         // A plan names the waits for windows, which are timers.
         let is_act = |step: &&StepView| matches!(step.kind, StepKind::Activity { .. } | StepKind::Timer { .. });
-        let begun: Vec<(&str, u64)> = view
+        let started: Vec<(&str, u64)> = view
             .steps
             .iter()
             .filter(is_act)
@@ -61,7 +61,7 @@ impl Comparison {
             })
             .collect();
         let acts: Vec<&PlannedStep> = plan.steps.iter().filter(|step| !step.is_gate()).collect();
-        Self(matched(&acts, &begun))
+        Self(matched(&acts, &started))
     }
 
     /// The table for people; empty when the plan has no steps.
@@ -70,8 +70,8 @@ impl Comparison {
         if self.0.is_empty() {
             return text;
         }
-        let (moments, rows): (Vec<&Line>, Vec<&Line>) = self.0.iter().partition(|line| line.is_a_moment());
-        let names: Vec<String> = rows.iter().map(|line| words::one_line(&line.step, STEP_WIDTH)).collect();
+        let (moments, rows): (Vec<&StepComparison>, Vec<&StepComparison>) = self.0.iter().partition(|line| line.is_a_moment());
+        let names: Vec<String> = rows.iter().map(|line| format::one_line(&line.step, STEP_WIDTH)).collect();
         let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
         // Where they don't fit beside their step, the figures stand below it.
         let is_narrow = width + FIGURES_WIDTH > columns;
@@ -79,68 +79,68 @@ impl Comparison {
         text.push_str("\nplanned and actual\n");
         text.line(format!("  {:<width$}  {:>12}  {:>12}  {:>12}  VERDICT", "STEP", "P50", "P90", "ACTUAL"));
         for (line, name) in rows.iter().zip(&names) {
-            let time = |seconds: u64| words::duration(Duration::from_secs(seconds));
+            let time = |seconds: u64| format::duration(Duration::from_secs(seconds));
             let actual = line.actual_seconds.map_or_else(|| "-".to_owned(), time);
-            let (p50, p90, verdict) = (time(line.p50_seconds), time(line.p90_seconds), line.in_words());
+            let (p50, p90, verdict) = (time(line.p50_seconds), time(line.p90_seconds), line.describe());
             if is_narrow {
-                text.line(format!("  {}", words::one_line(&line.step, columns.saturating_sub(2))));
+                text.line(format!("  {}", format::one_line(&line.step, columns.saturating_sub(2))));
             }
             let name = if is_narrow { "" } else { name };
             text.line(format!("  {name:<width$}  {p50:>12}  {p90:>12}  {actual:>12}  {verdict}"));
         }
         if !moments.is_empty() {
-            text.line(format!("  and {}, as planned", words::count(moments.len(), "short step")));
+            text.line(format!("  and {}, as planned", format::count(moments.len(), "short step")));
         }
         text
     }
 }
 
-impl Line {
+impl StepComparison {
     fn is_a_moment(&self) -> bool {
         self.p90_seconds <= MOMENT_SECONDS && self.actual_seconds.is_some_and(|seconds| seconds <= MOMENT_SECONDS)
     }
 
-    fn in_words(&self) -> String {
+    fn describe(&self) -> String {
         match self.verdict {
-            Verdict::WithinP50 => "within P50".to_owned(),
-            Verdict::WithinP90 => "within P90".to_owned(),
-            Verdict::Over => {
+            TimingVerdict::WithinP50 => "within P50".to_owned(),
+            TimingVerdict::WithinP90 => "within P90".to_owned(),
+            TimingVerdict::Over => {
                 let over = self.actual_seconds.unwrap_or(0).saturating_sub(self.p90_seconds);
-                format!("over by {}", words::duration(Duration::from_secs(over)))
+                format!("over by {}", format::duration(Duration::from_secs(over)))
             }
-            Verdict::NotRun => "not run".to_owned(),
+            TimingVerdict::NotRun => "not run".to_owned(),
         }
     }
 }
 
 /// Each planned step with the next step of the run that it foresaw.
-fn matched(planned: &[&PlannedStep], begun: &[(&str, u64)]) -> Vec<Line> {
+fn matched(planned: &[&PlannedStep], started: &[(&str, u64)]) -> Vec<StepComparison> {
     let mut next = 0;
     let mut lines = Vec::with_capacity(planned.len());
     for (number, step) in planned.iter().enumerate() {
-        let found = begun[next..].iter().position(|(summary, _)| foresees(step, summary)).map(|at| next + at);
+        let found = started[next..].iter().position(|(summary, _)| matches_planned(step, summary)).map(|at| next + at);
         let actual_seconds = found.map(|at| {
             // What was begun anew before the next planned step took all of these times.
-            let rest = &begun[at + 1..];
+            let rest = &started[at + 1..];
             let following = planned[number + 1..].first();
-            let until = following.and_then(|following| rest.iter().position(|(summary, _)| foresees(following, summary)));
+            let until = following.and_then(|following| rest.iter().position(|(summary, _)| matches_planned(following, summary)));
             let again: Vec<(usize, u64)> = rest[..until.unwrap_or(0)]
                 .iter()
                 .enumerate()
-                .filter(|(_, (summary, _))| foresees(step, summary))
+                .filter(|(_, (summary, _))| matches_planned(step, summary))
                 .map(|(place, (_, seconds))| (place, *seconds))
                 .collect();
             next = again.last().map_or(at + 1, |(place, _)| at + 2 + place);
-            begun[at].1 + again.iter().map(|(_, seconds)| seconds).sum::<u64>()
+            started[at].1 + again.iter().map(|(_, seconds)| seconds).sum::<u64>()
         });
         let verdict = match actual_seconds {
-            None => Verdict::NotRun,
-            Some(seconds) if seconds <= step.p50_seconds => Verdict::WithinP50,
-            Some(seconds) if seconds <= step.p90_seconds => Verdict::WithinP90,
-            Some(_) => Verdict::Over,
+            None => TimingVerdict::NotRun,
+            Some(seconds) if seconds <= step.p50_seconds => TimingVerdict::WithinP50,
+            Some(seconds) if seconds <= step.p90_seconds => TimingVerdict::WithinP90,
+            Some(_) => TimingVerdict::Over,
         };
         let (p50_seconds, p90_seconds) = (step.p50_seconds, step.p90_seconds);
-        lines.push(Line { step: step.summary.clone(), p50_seconds, p90_seconds, actual_seconds, verdict });
+        lines.push(StepComparison { step: step.summary.clone(), p50_seconds, p90_seconds, actual_seconds, verdict });
     }
     lines
 }
@@ -156,23 +156,23 @@ mod tests {
 
     #[test]
     fn each_planned_step_meets_the_one_that_it_foresaw() {
-        let check = |planned: &PlannedStep, begun: &[(&str, u64)], expect: (Option<u64>, &str)| {
-            let lines = matched(&[planned], begun);
-            assert_eq!((lines[0].actual_seconds, lines[0].in_words().as_str()), expect, "{begun:?}");
+        let check = |planned: &PlannedStep, started: &[(&str, u64)], expect: (Option<u64>, &str)| {
+            let lines = matched(&[planned], started);
+            assert_eq!((lines[0].actual_seconds, lines[0].describe().as_str()), expect, "{started:?}");
         };
         let wait = step("wait until the control plane is at 4.17.11", 60, 600);
-        let begun = |seconds| [("pause pool infra", 0), ("wait until the control plane is at 4.17.11", seconds)];
-        check(&wait, &begun(60), (Some(60), "within P50"));
-        check(&wait, &begun(61), (Some(61), "within P90"));
-        check(&wait, &begun(720), (Some(720), "over by 2 min"));
+        let started = |seconds| [("pause pool infra", 0), ("wait until the control plane is at 4.17.11", seconds)];
+        check(&wait, &started(60), (Some(60), "within P50"));
+        check(&wait, &started(61), (Some(61), "within P90"));
+        check(&wait, &started(720), (Some(720), "over by 2 min"));
         check(&wait, &[("pause pool infra", 0)], (None, "not run"));
     }
 
     #[test]
     fn a_step_that_was_begun_anew_took_all_of_its_times() {
         let planned = [step("ask", 1, 5), step("wait", 60, 600), step("verify", 1, 5)];
-        let begun = [("ask", 1), ("wait", 100), ("ask", 1), ("wait", 200), ("verify", 2)];
-        let lines = matched(&planned.iter().collect::<Vec<_>>(), &begun);
+        let started = [("ask", 1), ("wait", 100), ("ask", 1), ("wait", 200), ("verify", 2)];
+        let lines = matched(&planned.iter().collect::<Vec<_>>(), &started);
         let seen: Vec<Option<u64>> = lines.iter().map(|line| line.actual_seconds).collect();
         assert_eq!(seen, [Some(1), Some(300), Some(2)]);
     }

@@ -6,8 +6,8 @@ use windlass_activities::windows::{Blackout, Calendar, Slot};
 use windlass_workflows::Plan;
 use windlass_workflows::outline::Outline;
 
+use crate::output::format::{self, PushLine as _};
 use crate::output::printable::{GUTTER, LONGEST};
-use crate::output::words::{self, Lines as _};
 
 /// `eus-update of cluster harbour-k8l84 from 4.16.21 to 4.18.5`
 pub(crate) fn title(plan: &Plan, outline: &Outline) -> String {
@@ -21,13 +21,13 @@ pub(crate) fn title(plan: &Plan, outline: &Outline) -> String {
 
 /// `2 updates, 9 nodes reboot, 3 approvals, about 3 h (P90 32 h)`
 pub(crate) fn summary(outline: &Outline) -> String {
-    let updates = (!outline.updates.is_empty()).then(|| words::count(outline.updates.len(), "update"));
+    let updates = (!outline.updates.is_empty()).then(|| format::count(outline.updates.len(), "update"));
     let nodes = match outline.nodes_rebooted {
         0 => "no node reboots".to_owned(),
         1 => "1 node reboots".to_owned(),
         nodes => format!("{nodes} nodes reboot"),
     };
-    let approvals = if outline.approvals == 0 { "no approvals".to_owned() } else { words::count(outline.approvals, "approval") };
+    let approvals = if outline.approvals == 0 { "no approvals".to_owned() } else { format::count(outline.approvals, "approval") };
     let time = format!("about {} (P90 {})", rounded(outline.p50_seconds), rounded(outline.p90_seconds));
     updates.into_iter().chain([nodes, approvals, time]).collect::<Vec<_>>().join(", ")
 }
@@ -49,7 +49,7 @@ fn slot(slot: &Slot) -> String {
             let days: Vec<String> = days.iter().map(|day| day.0.to_string()).collect();
             format!("{} {from} to {until}", days.join(", "))
         }
-        Slot::Cron { cron, length } => format!("cron {} for {}", cron.as_str(), words::duration(*length)),
+        Slot::Cron { cron, length } => format!("cron {} for {}", cron.as_str(), format::duration(*length)),
     }
 }
 
@@ -93,7 +93,7 @@ pub(crate) fn rounded(seconds: u64) -> String {
     match seconds {
         0..5_400 => format!("{} min", seconds.div_ceil(60).max(1)),
         5_400..172_800 => format!("{} h", (seconds + 1_800) / 3_600),
-        172_800.. => words::duration(Duration::from_secs((seconds + 43_200) / 86_400 * 86_400)),
+        172_800.. => format::duration(Duration::from_secs((seconds + 43_200) / 86_400 * 86_400)),
     }
 }
 

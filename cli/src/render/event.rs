@@ -6,8 +6,8 @@ use windlass_engine::mirror::Adoptable;
 use windlass_engine::{OpenRun, Timestamp};
 use windlass_runner::{RunnerEvent, local_time};
 
+use crate::output::format;
 use crate::output::ui::Ui;
-use crate::output::words;
 use crate::render::list::{ago, step};
 
 pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
@@ -17,9 +17,9 @@ pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
     );
     for line in lines(event) {
         if is_warning {
-            ui.insist(&line);
+            ui.notice(&line);
         } else {
-            ui.talk(&line);
+            ui.info(&line);
         }
     }
 }
@@ -55,7 +55,7 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
              not cover: later steps may have changed the cluster"
         ),
         RunnerEvent::RunAdopted { run, events, journal } => {
-            format!("run {run:#} adopted: {} from journal {journal}", words::count(events, "event"))
+            format!("run {run:#} adopted: {} from journal {journal}", format::count(events, "event"))
         }
         RunnerEvent::RunAlreadyAdopted(run) => format!("run {run:#} was already adopted into this journal"),
     };
@@ -115,7 +115,7 @@ fn adoptable(replica: &str, found: &Adoptable, now: Timestamp) -> Vec<String> {
         found.run,
         state.workflow,
         found.journal,
-        words::count(found.records.len(), "event"),
+        format::count(found.records.len(), "event"),
         ago(last.at, now),
     );
     let coverage = if found.required {

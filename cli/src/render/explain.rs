@@ -5,24 +5,24 @@ use windlass_engine::view::{GateView, RunStatus, StepKind, StepState};
 use windlass_engine::{RunEnd, Timestamp};
 use windlass_runner::local_time;
 
-use crate::output::words::Lines as _;
+use crate::output::format::PushLine as _;
 use crate::render::cause::rough;
 use crate::render::logbook::park_reason;
-use crate::render::result::way_on;
-use crate::render::schedule::Schedule;
-use crate::render::standing::Standing;
+use crate::render::result::split_next_command;
+use crate::render::run_details::RunDetails;
+use crate::render::schedule::RunSchedule;
 use crate::render::status::decided;
 use crate::render::wrap::wrap;
 use crate::render::{change, options, parked};
 
 /// The answer: what holds the run up, what is known of it, and what can be done.
-pub(crate) struct Answer {
+pub(crate) struct Explanation {
     pub(crate) headline: String,
     pub(crate) evidence: Vec<String>,
     pub(crate) options: Vec<String>,
 }
 
-impl Answer {
+impl Explanation {
     /// The answer as text; no line is wider than a terminal.
     pub(crate) fn text(&self, width: Option<usize>) -> String {
         let width = width.unwrap_or(usize::MAX);
@@ -42,34 +42,34 @@ impl Answer {
 }
 
 /// Explains a run. What needs a person comes first, then what needs a worker, then what needs time.
-pub(crate) fn explain(standing: &Standing<'_>, width: Option<usize>) -> Answer {
-    let view = standing.view;
+pub(crate) fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
+    let view = details.view;
     if let Some(end) = &view.state.ended {
-        return ended(standing, end);
+        return ended(details, end);
     }
     if view.state.stands_still() {
-        return stands_still(standing);
+        return suspended(details);
     }
     if view.status() == RunStatus::Waiting && view.open_gates().next().is_some() {
-        return at_gates(standing);
+        return at_gates(details);
     }
     let mut evidence = Vec::new();
-    if let Some(since) = standing.situation().cause().and_then(|cause| cause.since).filter(|_| standing.worker.is_some()) {
+    if let Some(since) = details.situation().cause().and_then(|cause| cause.since).filter(|_| details.worker.is_some()) {
         evidence.push(format!("since {}", local_time::moment(since)));
     }
-    evidence.extend(standing.evidence(width.unwrap_or(usize::MAX)));
+    evidence.extend(details.evidence(width.unwrap_or(usize::MAX)));
     // Earlier approvals would push a cause off the screen.
-    evidence.extend(decisions(standing).filter(|_| standing.situation().cause().is_none()));
-    Answer { headline: headline(standing), evidence, options: options::of_run(standing) }
+    evidence.extend(decisions(details).filter(|_| details.situation().cause().is_none()));
+    Explanation { headline: headline(details), evidence, options: options::of_run(details) }
 }
 
-fn headline(standing: &Standing<'_>) -> String {
-    let (view, situation) = (standing.view, standing.situation());
-    if standing.worker.is_none() {
+fn headline(details: &RunDetails<'_>) -> String {
+    let (view, situation) = (details.view, details.situation());
+    if details.worker.is_none() {
         let (run, last) = (view.state.run, local_time::moment(view.state.last_at));
         return format!("Interrupted: no windlass process drives run {run:#}; its last event was at {last}.");
     }
-    if let Some(awaited) = Schedule::of(view).awaited() {
+    if let Some(awaited) = RunSchedule::of(view).awaited() {
         return format!("Waiting for a maintenance window {awaited}.");
     }
     if let Some(headline) = situation.headline() {
@@ -81,7 +81,7 @@ fn headline(standing: &Standing<'_>) -> String {
         (_, _) => None,
     });
     if let Some((step, due, error)) = retry {
-        let next = rough(due.since(standing.now));
+        let next = rough(due.since(details.now));
         return format!("Attempt {} failed, the next one is in {next}: {}: {}", step.attempts, step.summary, error.message);
     }
     let worked_on = steps.iter().find(|step| matches!(step.kind, StepKind::Activity { .. }));
@@ -95,25 +95,25 @@ fn headline(standing: &Standing<'_>) -> String {
     }
 }
 
-fn stands_still(standing: &Standing<'_>) -> Answer {
-    let state = &standing.view.state;
+fn suspended(details: &RunDetails<'_>) -> Explanation {
+    let state = &details.view.state;
     let headline = match (&state.parked, &state.paused) {
         (Some(why), _) => {
             let why = park_reason(why);
-            format!("Parked{}: {}", lasted(standing, standing.view.parked_at), why.lines().next().unwrap_or_default())
+            format!("Parked{}: {}", lasted(details, details.view.parked_at), why.lines().next().unwrap_or_default())
         }
         (None, pause) => {
             let (since, reason) = pause.as_ref().map_or((None, ""), |pause| (Some(pause.since), pause.reason.as_str()));
-            format!("Paused{}: {reason}", lasted(standing, since))
+            format!("Paused{}: {reason}", lasted(details, since))
         }
     };
-    Answer { headline, evidence: parked::explain(state), options: options::of_run(standing) }
+    Explanation { headline, evidence: parked::explain(state), options: options::of_run(details) }
 }
 
-fn at_gates(standing: &Standing<'_>) -> Answer {
-    let run = standing.view.state.run;
+fn at_gates(details: &RunDetails<'_>) -> Explanation {
+    let run = details.view.state.run;
     let (mut evidence, mut options, mut names) = (Vec::new(), Vec::new(), Vec::new());
-    for gate in standing.view.open_gates() {
+    for gate in details.view.open_gates() {
         names.push(gate.name.clone());
         evidence.push(gate.text.clone());
         evidence.push(format!("gate {} opened at {}", gate.name, gate.opened_at.map(local_time::moment).unwrap_or_default()));
@@ -121,27 +121,27 @@ fn at_gates(standing: &Standing<'_>) -> Answer {
         options.push(format!("windlass approve {run:#} {} --digest {} --reason '…'", quote(&gate.name), gate.digest()));
         options.push(format!("windlass reject {run:#} {} --reason '…'    ends the run", quote(&gate.name)));
     }
-    evidence.extend(decisions(standing));
-    if standing.worker.is_none() {
+    evidence.extend(decisions(details));
+    if details.worker.is_none() {
         options.push(format!("windlass resume {run:#}    afterwards, to continue: the run isn't being driven now"));
     }
-    let since = standing.view.open_gates().filter_map(|gate| gate.opened_at).min();
-    let headline = format!("Waiting for approval{}: gate {}", lasted(standing, since), names.join(", "));
-    Answer { headline, evidence, options }
+    let since = details.view.open_gates().filter_map(|gate| gate.opened_at).min();
+    let headline = format!("Waiting for approval{}: gate {}", lasted(details, since), names.join(", "));
+    Explanation { headline, evidence, options }
 }
 
 /// Who let the run come so far.
-fn decisions(standing: &Standing<'_>) -> impl Iterator<Item = String> {
+fn decisions(details: &RunDetails<'_>) -> impl Iterator<Item = String> {
     let decision = |gate: &GateView| gate.decision.as_ref().map(|decision| format!("gate {}", decided(gate, decision)));
-    standing.view.gates.iter().filter_map(decision)
+    details.view.gates.iter().filter_map(decision)
 }
 
-fn ended(standing: &Standing<'_>, end: &RunEnd) -> Answer {
-    let run = standing.view.state.run;
-    let at = standing.view.ended_at.map(local_time::moment).unwrap_or_default();
+fn ended(details: &RunDetails<'_>, end: &RunEnd) -> Explanation {
+    let run = details.view.state.run;
+    let at = details.view.ended_at.map(local_time::moment).unwrap_or_default();
     let (error, again) = match end {
         RunEnd::Completed(_) => (String::new(), None),
-        RunEnd::Failed(error) | RunEnd::Cancelled(error) => way_on(error),
+        RunEnd::Failed(error) | RunEnd::Cancelled(error) => split_next_command(error),
     };
     let headline = match end {
         RunEnd::Completed(_) => format!("Completed at {at}."),
@@ -149,12 +149,12 @@ fn ended(standing: &Standing<'_>, end: &RunEnd) -> Answer {
         RunEnd::Cancelled(_) if error == "cancelled" => format!("Cancelled at {at}."),
         RunEnd::Cancelled(_) => format!("Cancelled at {at}: {error}"),
     };
-    let evidence = standing.view.state.held.values().flat_map(change::not_reverted).collect();
+    let evidence = details.view.state.held.values().flat_map(change::not_reverted).collect();
     let again = again.map(|command| format!("{command}    continues with the pools that are still paused"));
     let options = again.into_iter().chain([format!("windlass history {run:#}    shows every step")]).collect();
-    Answer { headline, evidence, options }
+    Explanation { headline, evidence, options }
 }
 
-fn lasted(standing: &Standing<'_>, since: Option<Timestamp>) -> String {
-    since.map(|since| format!(" since {} ({})", local_time::moment(since), rough(standing.now.since(since)))).unwrap_or_default()
+fn lasted(details: &RunDetails<'_>, since: Option<Timestamp>) -> String {
+    since.map(|since| format!(" since {} ({})", local_time::moment(since), rough(details.now.since(since)))).unwrap_or_default()
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 use windlass_engine::{Event, Record, Timestamp};
 
-use crate::output::words;
+use crate::output::format;
 
 /// Turns records into objects, in order; knows which activity an attempt belongs to.
 #[derive(Default)]
@@ -18,7 +18,7 @@ impl Flattener {
     pub(crate) fn object(&mut self, record: &Record) -> Value {
         let mut object = Map::new();
         object.insert("seq".to_owned(), json!(record.seq));
-        object.insert("at".to_owned(), json!(words::rfc3339(record.at)));
+        object.insert("at".to_owned(), json!(format::rfc3339(record.at)));
         let (name, fields) = name_and_fields(&record.event);
         object.insert("type".to_owned(), json!(name));
         self.add_activity(&record.event, &mut object);
@@ -96,5 +96,5 @@ fn name_and_fields(event: &Event) -> (String, Map<String, Value>) {
 }
 
 fn readable_time(value: Value) -> Value {
-    value.as_i64().map_or(value, |micros| json!(words::rfc3339(Timestamp::from_micros(micros))))
+    value.as_i64().map_or(value, |micros| json!(format::rfc3339(Timestamp::from_micros(micros))))
 }

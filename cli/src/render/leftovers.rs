@@ -5,7 +5,7 @@ use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenRun, RunId};
 use windlass_runner::local_time;
 
-use crate::output::words::{self, Lines as _};
+use crate::output::format::{self, PushLine as _};
 use crate::render::change;
 
 /// A temporary change that has not been reverted, for programs; a public contract.
@@ -37,9 +37,9 @@ impl Leftover {
             key: key.clone(),
             text: held.text.clone(),
             prior: held.prior.to_value(),
-            since: words::rfc3339(held.since),
+            since: format::rfc3339(held.since),
             since_in_words: local_time::moment(held.since),
-            lines: if run.ended.is_some() { change::with_way_back(held) } else { vec![change::what(held)] },
+            lines: if run.ended.is_some() { change::with_revert_command(held) } else { vec![change::describe(held)] },
         };
         run.held.iter().map(of).collect()
     }

@@ -7,12 +7,12 @@ use windlass_engine::{OpenCommand, OpenRun, ParkReason, RunId, Timestamp};
 use windlass_runner::{is_interrupted, local_time, short_ids};
 use windlass_workflows::WINDOW_SIGNAL;
 
-use crate::output::words;
+use crate::output::format;
 use crate::render::columns::columns;
 
 /// A run for programs; a public contract.
 #[derive(Serialize)]
-pub(crate) struct Row {
+pub(crate) struct RunSummary {
     run: String,
     workflow: String,
     state: RunStatus,
@@ -21,7 +21,7 @@ pub(crate) struct Row {
     step: Option<String>,
 }
 
-impl Row {
+impl RunSummary {
     /// Sums a run up.
     pub(crate) fn of(run: &OpenRun) -> Self {
         Self {
@@ -29,7 +29,7 @@ impl Row {
             workflow: run.workflow.clone(),
             state: RunStatus::of(run),
             cluster: run.cluster.clone(),
-            started_at: words::rfc3339(run.started_at),
+            started_at: format::rfc3339(run.started_at),
             step: step(run),
         }
     }
@@ -39,7 +39,7 @@ impl Row {
 #[derive(Serialize)]
 pub(crate) struct Item {
     #[serde(flatten)]
-    row: Row,
+    row: RunSummary,
     /// Whether it should be under way and no worker drives it.
     interrupted: bool,
 }
@@ -47,7 +47,7 @@ pub(crate) struct Item {
 impl Item {
     /// Sums a run up, beside the worker that the journal has.
     pub(crate) fn of(run: &OpenRun, worker: Option<&LockOwner>) -> Self {
-        Self { row: Row::of(run), interrupted: is_interrupted(run, worker) }
+        Self { row: RunSummary::of(run), interrupted: is_interrupted(run, worker) }
     }
 }
 
@@ -96,7 +96,7 @@ pub(crate) fn table(runs: &[OpenRun], worker: Option<&LockOwner>, width: Option<
     let header = ["RUN".to_owned(), "WORKFLOW".to_owned(), "STATE".to_owned(), started, "STEP".to_owned()];
     let row = |(run, name): (&OpenRun, String)| {
         let started = if zone.is_some() { local_time::minute(run.started_at) } else { local_time::moment(run.started_at) };
-        let step = step(run).map_or_else(|| "-".to_owned(), |step| words::one_line(&step, STEP_WIDTH));
+        let step = step(run).map_or_else(|| "-".to_owned(), |step| format::one_line(&step, STEP_WIDTH));
         [name, run.workflow.clone(), state(run, worker).to_owned(), started, step]
     };
     let rows: Vec<[String; 5]> = std::iter::once(header).chain(runs.iter().zip(short_ids(&ids)).map(row)).collect();
@@ -105,5 +105,5 @@ pub(crate) fn table(runs: &[OpenRun], worker: Option<&LockOwner>, width: Option<
 
 /// How long ago something was, in words.
 pub(crate) fn ago(at: Timestamp, now: Timestamp) -> String {
-    format!("{} ago", words::duration(now.since(at)))
+    format!("{} ago", format::duration(now.since(at)))
 }

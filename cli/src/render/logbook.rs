@@ -12,9 +12,9 @@ use windlass_engine::{
 use windlass_runner::{local_time, plan_in};
 use windlass_workflows::{Override, WINDOW_SIGNAL};
 
+use crate::output::format;
 use crate::output::printable::Printable;
 use crate::output::ui::Ui;
-use crate::output::words;
 use crate::procedure;
 use crate::render::change;
 use crate::render::result::result;
@@ -27,7 +27,7 @@ pub(crate) struct Logbook {
     room: usize,
     began: Option<Timestamp>,
     day: Option<String>,
-    open: BTreeMap<u32, Open>,
+    open: BTreeMap<u32, OpenLogStep>,
     /// Whether everything is told, also what only developers want to know.
     detailed: bool,
     /// Whether a worker's first look at a new run is still to come.
@@ -41,7 +41,7 @@ struct Styles {
     person: Style,
 }
 
-struct Open {
+struct OpenLogStep {
     summary: String,
     since: Timestamp,
     /// Its good end is not worth a line.
@@ -49,7 +49,7 @@ struct Open {
 }
 
 /// What a record says to people.
-pub(crate) struct Entry {
+pub(crate) struct LogEntry {
     /// The day and its zone.
     day: String,
     text: Printable,
@@ -103,7 +103,7 @@ impl Logbook {
     }
 
     /// An entry as it is printed behind the ones before it.
-    pub(crate) fn dated(&mut self, Entry { day, text }: Entry) -> Printable {
+    pub(crate) fn dated(&mut self, LogEntry { day, text }: LogEntry) -> Printable {
         if self.day.as_ref() == Some(&day) {
             return text;
         }
@@ -113,9 +113,9 @@ impl Logbook {
     }
 
     /// What a record says, to be printed now or later.
-    pub(crate) fn entry(&mut self, record: &Record) -> Option<Entry> {
+    pub(crate) fn entry(&mut self, record: &Record) -> Option<LogEntry> {
         let began = *self.began.get_or_insert(record.at);
-        let (tone, said) = self.say(record)?;
+        let (tone, said) = self.describe(record)?;
         let said = wrap(&local_time::local_times(&said), self.room, 2);
         let style = match tone {
             Tone::Plain => &Style::new(),
@@ -126,16 +126,16 @@ impl Logbook {
         };
         let mut said = said.iter().map(String::as_str);
         let first = said.next().unwrap_or_default();
-        let elapsed = words::elapsed(record.at.since(began));
+        let elapsed = format::elapsed(record.at.since(began));
         let margin = format!("{}  {elapsed:>10}", local_time::clock(record.at));
         let mut text = Printable::default().styled(&margin, &self.styles.dim).plain("  ").styled(first, style).plain("\n");
         for more in said {
             text = text.plain(&format!("{:INDENT$}{}\n", "", more.trim_end()));
         }
-        Some(Entry { day: format!("{} {}", local_time::day(record.at), local_time::zone(record.at)), text })
+        Some(LogEntry { day: format!("{} {}", local_time::day(record.at), local_time::zone(record.at)), text })
     }
 
-    fn say(&mut self, record: &Record) -> Option<(Tone, String)> {
+    fn describe(&mut self, record: &Record) -> Option<(Tone, String)> {
         match &record.event {
             Event::RunStarted { .. }
             | Event::RunResumed { .. }
@@ -214,25 +214,25 @@ impl Logbook {
                 self.fresh = false;
                 let summary = self.opened(*command, summary, record.at);
                 if activity == ReadDeadlines::NAME.as_str() {
-                    self.quieten(*command)?;
+                    self.suppress(*command)?;
                 }
                 let approval = approval.as_ref().map(|gate| format!(", approved at gate {gate}")).unwrap_or_default();
                 let effect =
-                    if *class == Effect::Observe { String::new() } else { format!(" [{}{approval}]", words::effect(*class)) };
+                    if *class == Effect::Observe { String::new() } else { format!(" [{}{approval}]", format::effect(*class)) };
                 (Tone::Plain, format!("started: {summary}{effect}"))
             }
             Event::ActivityStarted { command, attempt } => {
                 (Tone::Plain, format!("attempt {attempt}: {}", self.summary(command.0)))
             }
             Event::ActivityCompleted { command, attempt, output, evidence } => {
-                let (summary, took) = self.close_well(command.0, record.at)?;
+                let (summary, took) = self.close_succeeded(command.0, record.at)?;
                 let attempts = if *attempt > 1 { format!(", attempt {attempt}") } else { String::new() };
                 let found = evidence.as_ref().map(|seen| format!("\nconfirmed by the cluster: {seen}")).unwrap_or_default();
                 let troubles = held_up(output).iter().flat_map(|line| ["\n", line]).collect::<String>();
                 (Tone::Good, format!("done: {summary} ({took}{attempts}){found}{troubles}"))
             }
             Event::ActivityRetryScheduled { command, attempt, error, due_at } => {
-                let wait = words::duration(due_at.since(record.at));
+                let wait = format::duration(due_at.since(record.at));
                 let due = local_time::moment_near(*due_at, record.at);
                 let summary = self.summary(command.0);
                 (Tone::Bad, format!("attempt {attempt} failed: {summary}: {error}\nnext attempt at {due} (in {wait})"))
@@ -270,7 +270,7 @@ impl Logbook {
                 format!("{by} marked {summary} as done ({took}): {reason}\nevidence: {evidence}")
             }
             Event::TimeoutChanged { command, seconds, by, reason } => {
-                let limit = words::duration(Duration::from_secs(*seconds));
+                let limit = format::duration(Duration::from_secs(*seconds));
                 format!("{by} set the timeout of {} to {limit}: {reason}", self.summary(command.0))
             }
             Event::NoteAdded { by, text } => format!("{by} noted: {text}"),
@@ -288,23 +288,23 @@ impl Logbook {
                 let summary = self.opened(*command, &until, record.at);
                 // The watch over the deadlines sleeps beside the work; a gate opens when one comes near.
                 if why.as_ref().is_some_and(|why| why.contains("deadline")) {
-                    self.quieten(*command)?;
+                    self.suppress(*command)?;
                 }
-                (Tone::Plain, format!("{summary} ({})", words::duration(due_at.since(record.at))))
+                (Tone::Plain, format!("{summary} ({})", format::duration(due_at.since(record.at))))
             }
             Event::TimerFired { command } => {
-                let (summary, took) = self.close_well(command.0, record.at)?;
+                let (summary, took) = self.close_succeeded(command.0, record.at)?;
                 (Tone::Plain, format!("done: {summary} ({took})"))
             }
             Event::CommandCancelled { target, .. } => {
-                let (summary, took) = self.close_well(target.0, record.at)?;
+                let (summary, took) = self.close_succeeded(target.0, record.at)?;
                 (Tone::Dim, format!("stopped: {summary} ({took})"))
             }
             Event::PatchMarked { patch, .. } if self.detailed => (Tone::Dim, format!("workflow patch: {patch}")),
             Event::ChangeHeld { key, text, prior, .. } => {
                 let held = HeldChange { text: text.clone(), prior: prior.clone(), since: record.at };
                 let key = self.detail(|| format!(" [{key}]"));
-                (Tone::Plain, format!("temporary change: {}{key}", change::what(&held)))
+                (Tone::Plain, format!("temporary change: {}{key}", change::describe(&held)))
             }
             Event::ChangeGivenBack { key, .. } => (Tone::Good, format!("reverted: {key}")),
             _ => return None,
@@ -317,7 +317,7 @@ impl Logbook {
             Event::SignalAwaited { command, signal, .. } if signal == WINDOW_SIGNAL => {
                 let summary = self.opened(*command, "waiting for the window (or `windlass resume --now`)", record.at);
                 // The window's own timer says how it ended.
-                let _ = self.quieten(*command);
+                let _ = self.suppress(*command);
                 (Tone::Plain, summary)
             }
             Event::SignalAwaited { command, signal, .. } => {
@@ -329,7 +329,7 @@ impl Logbook {
             }
             Event::SignalReceived { signal, payload, by } => match plan_in(&record.event) {
                 Some(plan) => {
-                    (Tone::Person, format!("{by} approved plan {}: {}", plan.digest, words::count(plan.steps.len(), "step")))
+                    (Tone::Person, format!("{by} approved plan {}: {}", plan.digest, format::count(plan.steps.len(), "step")))
                 }
                 None => (Tone::Person, format!("{by} sent signal {signal}: {payload}")),
             },
@@ -352,12 +352,12 @@ impl Logbook {
     /// Remembers a step that begins; it is called by its number and its summary from then on.
     fn opened(&mut self, command: CommandId, summary: &str, since: Timestamp) -> String {
         let summary = format!("{command} {summary}");
-        self.open.insert(command.0, Open { summary: summary.clone(), since, quiet: false });
+        self.open.insert(command.0, OpenLogStep { summary: summary.clone(), since, quiet: false });
         summary
     }
 
     /// Leaves out the good end of a step, and with `?` its beginning; not where everything is told.
-    fn quieten(&mut self, command: CommandId) -> Option<()> {
+    fn suppress(&mut self, command: CommandId) -> Option<()> {
         if let Some(open) = self.open.get_mut(&command.0) {
             open.quiet = !self.detailed;
         }
@@ -373,7 +373,7 @@ impl Logbook {
     }
 
     /// As [`close`](Self::close); `None` if that is not worth a line.
-    fn close_well(&mut self, command: u32, at: Timestamp) -> Option<(String, String)> {
+    fn close_succeeded(&mut self, command: u32, at: Timestamp) -> Option<(String, String)> {
         let quiet = self.open.get(&command).is_some_and(|open| open.quiet);
         let closed = self.close(command, at);
         (!quiet).then_some(closed)
@@ -381,8 +381,8 @@ impl Logbook {
 
     fn close(&mut self, command: u32, at: Timestamp) -> (String, String) {
         match self.open.remove(&command) {
-            Some(open) => (open.summary, words::duration(at.since(open.since))),
-            None => ("(a step that has ended)".to_owned(), words::duration(std::time::Duration::ZERO)),
+            Some(open) => (open.summary, format::duration(at.since(open.since))),
+            None => ("(a step that has ended)".to_owned(), format::duration(std::time::Duration::ZERO)),
         }
     }
 }
@@ -399,7 +399,7 @@ pub(crate) fn bound_to(seen: Option<&str>, plan: Option<&str>) -> String {
 }
 
 /// Why nothing new begins in a run, in one line, if so.
-pub(crate) fn standstill(run: &OpenRun) -> Option<String> {
+pub(crate) fn suspension_reason(run: &OpenRun) -> Option<String> {
     let paused = run.paused.as_ref().map(|pause| format!("paused by {}: {}", pause.by, pause.reason));
     let reasons: Vec<String> = paused.into_iter().chain(run.parked.as_ref().map(park_reason)).collect();
     (!reasons.is_empty()).then(|| reasons.join("; "))

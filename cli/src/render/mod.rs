@@ -21,7 +21,7 @@ pub(crate) mod rehearsal;
 pub(crate) mod replica;
 pub(crate) mod result;
 pub(crate) mod rollout;
+pub(crate) mod run_details;
 pub(crate) mod schedule;
-pub(crate) mod standing;
 pub(crate) mod status;
 pub(crate) mod wrap;

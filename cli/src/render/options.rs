@@ -4,8 +4,8 @@ use windlass_engine::control::{Grounds, Refusal, Request, What, decide};
 use windlass_engine::view::{StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Event, ParkReason};
 
-use crate::render::schedule::Schedule;
-use crate::render::standing::Standing;
+use crate::render::run_details::RunDetails;
+use crate::render::schedule::RunSchedule;
 use crate::render::wrap::wrap;
 
 /// A command, and what it does where that needs saying.
@@ -26,8 +26,8 @@ pub(crate) fn lay_out(option: &str, width: usize) -> Vec<String> {
 }
 
 /// What shows the cause and what removes it.
-fn remedies(standing: &Standing<'_>) -> Vec<String> {
-    let Some(cause) = standing.situation().cause() else { return Vec::new() };
+fn remedies(details: &RunDetails<'_>) -> Vec<String> {
+    let Some(cause) = details.situation().cause() else { return Vec::new() };
     let look = cause.look.map(|command| option(&command, "shows what is wrong; changes nothing"));
     let remedy = cause.remedy.map(|remedy| format!("fix the cause: {remedy}. The run then continues by itself"));
     look.into_iter().chain(remedy).collect()
@@ -35,20 +35,20 @@ fn remedies(standing: &Standing<'_>) -> Vec<String> {
 
 /// Everything that applies to a run that is not over: what removes the cause first, then what moves the run, then the overrides of its
 /// steps, then its end.
-pub(crate) fn of_run(standing: &Standing<'_>) -> Vec<String> {
-    let state = &standing.view.state;
+pub(crate) fn of_run(details: &RunDetails<'_>) -> Vec<String> {
+    let state = &details.view.state;
     let run = state.run;
-    let mut options = remedies(standing);
-    if Schedule::of(standing.view).awaited().is_some() {
+    let mut options = remedies(details);
+    if RunSchedule::of(details.view).awaited().is_some() {
         let command = format!("windlass resume {run:#} --now --reason '…'");
         options.push(option(&command, "starts now, outside of the window"));
     }
     if state.paused.is_some() {
         options.push(option(&format!("windlass unpause {run:#}"), "lets new steps start again"));
     }
-    options.extend(moving(standing));
+    options.extend(moving(details));
     if !matches!(state.parked, Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. })) {
-        options.extend(standing.situation().steps().into_iter().flat_map(|step| of_step(standing, step)));
+        options.extend(details.situation().steps().into_iter().flat_map(|step| of_step(details, step)));
     }
     if !state.cancelling {
         options
@@ -58,17 +58,17 @@ pub(crate) fn of_run(standing: &Standing<'_>) -> Vec<String> {
 }
 
 /// What lets the run go on as it stands.
-fn moving(standing: &Standing<'_>) -> Option<String> {
-    let run = standing.view.state.run;
+fn moving(details: &RunDetails<'_>) -> Option<String> {
+    let run = details.view.state.run;
     let command = format!("windlass resume {run:#}");
-    if standing.view.state.paused.is_some() {
+    if details.view.state.paused.is_some() {
         return None;
     }
-    if standing.worker.is_some() {
-        let waits = standing.view.state.parked.is_none();
+    if details.worker.is_some() {
+        let waits = details.view.state.parked.is_none();
         return waits.then(|| option(&format!("windlass history {run:#} --follow"), "follows the run"));
     }
-    let effect = match &standing.view.state.parked {
+    let effect = match &details.view.state.parked {
         Some(ParkReason::RetriesExhausted { .. }) => "once the cause is fixed; tries this step again",
         Some(ParkReason::InDoubt { .. }) => "checks again; continues once the cluster gives a clear answer",
         Some(ParkReason::Nondeterminism { .. }) => "with the build that recorded the run, or a fixed one",
@@ -79,14 +79,14 @@ fn moving(standing: &Standing<'_>) -> Option<String> {
 }
 
 /// The overrides that fit a step as it stands.
-fn of_step(standing: &Standing<'_>, step: &StepView) -> Vec<String> {
-    let (run, number) = (standing.view.state.run, step.command.0);
+fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<String> {
+    let (run, number) = (details.view.state.run, step.command.0);
     let named = |verb: &str, rest: &str| format!("windlass {verb} {run:#} {number}{rest} --reason '…'");
     let name = || step.command.to_string();
     let mut options = Vec::new();
     // A wait without a worker starts again with the next one.
-    let cut_off = step.state == StepState::Running && standing.worker.is_none();
-    if !cut_off && fits(standing, What::Retry { step: name() }).is_ok() {
+    let cut_off = step.state == StepState::Running && details.worker.is_none();
+    if !cut_off && fits(details, What::Retry { step: name() }).is_ok() {
         let effect = match step.state {
             StepState::InDoubt => "checks again now whether it took effect",
             StepState::RetryDue { .. } => "tries again now",
@@ -99,11 +99,11 @@ fn of_step(standing: &Standing<'_>, step: &StepView) -> Vec<String> {
         };
         options.push(option(&named("retry", ""), effect));
     }
-    if may_be_skipped(standing, step) {
+    if may_be_skipped(details, step) {
         options.push(option(&named("skip", ""), "marks the step as done without running it; later steps rely on it"));
     }
     let attest = |output: Option<&str>| format!(" --evidence '…'{}", output.unwrap_or_default());
-    match fits(standing, What::MarkDone { step: name(), evidence: "…".to_owned(), output: None }) {
+    match fits(details, What::MarkDone { step: name(), evidence: "…".to_owned(), output: None }) {
         Ok(_) => options.push(option(
             &named("mark-done", &attest(None)),
             "marks the step as done, with your evidence on record; later steps rely on it",
@@ -114,24 +114,24 @@ fn of_step(standing: &Standing<'_>, step: &StepView) -> Vec<String> {
         }
         Err(_) => {}
     }
-    if fits(standing, What::SetTimeout { step: name(), seconds: 1 }).is_ok() {
+    if fits(details, What::SetTimeout { step: name(), seconds: 1 }).is_ok() {
         options.push(option(&named("set-timeout", " 2h"), "sets the timeout of each attempt"));
     }
     options
 }
 
 /// A timer beside something else is the end of that: skipping it would end the wait, not the thing.
-fn may_be_skipped(standing: &Standing<'_>, step: &StepView) -> bool {
-    let beside = matches!(step.kind, StepKind::Timer { .. }) && standing.view.current().count() > 1;
-    !beside && fits(standing, What::Skip { step: step.command.to_string() }).is_ok()
+fn may_be_skipped(details: &RunDetails<'_>, step: &StepView) -> bool {
+    let beside = matches!(step.kind, StepKind::Timer { .. }) && details.view.current().count() > 1;
+    !beside && fits(details, What::Skip { step: step.command.to_string() }).is_ok()
 }
 
 /// Asks the engine, as the command would.
-fn fits(standing: &Standing<'_>, what: What) -> Result<Vec<Event>, Refusal> {
-    let state = &standing.view.state;
-    let driven = standing.worker.is_some();
-    let began = |command: CommandId| standing.view.step(command).is_some_and(|step| step.state == StepState::Running);
-    let grounds = Grounds { registry: standing.registry, under_way: &|command| driven && began(command) };
+fn fits(details: &RunDetails<'_>, what: What) -> Result<Vec<Event>, Refusal> {
+    let state = &details.view.state;
+    let driven = details.worker.is_some();
+    let began = |command: CommandId| details.view.step(command).is_some_and(|step| step.state == StepState::Running);
+    let grounds = Grounds { registry: details.registry, under_way: &|command| driven && began(command) };
     let request = Request { run: state.run, by: String::new(), reason: Some("…".to_owned()), what };
     decide(Some(state), &request, &grounds)
 }

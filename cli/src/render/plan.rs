@@ -9,8 +9,8 @@ use windlass_runner::local_time;
 use windlass_workflows::outline::Outline;
 use windlass_workflows::{PlacedStep, Plan, PlannedStep};
 
+use crate::output::format::{self, PushLine as _};
 use crate::output::printable::visible;
-use crate::output::words::{self, Lines as _};
 use crate::render::{calendar, essentials};
 
 /// A longer summary pushes the class of every step off the screen.
@@ -119,7 +119,7 @@ fn add_times(value: &mut Value) {
         Value::Object(fields) => {
             for name in TIMES {
                 if let Some(micros) = fields.get(name).and_then(Value::as_i64) {
-                    fields.insert(format!("{name}_utc"), words::rfc3339(Timestamp::from_micros(micros)).into());
+                    fields.insert(format!("{name}_utc"), format::rfc3339(Timestamp::from_micros(micros)).into());
                 }
             }
             fields.values_mut().for_each(add_times);
@@ -200,12 +200,12 @@ fn draw_steps(text: &mut String, plan: &Plan, outline: &Outline, width: Option<u
         if let Some(title) = title {
             text.line(format!("  {title}"));
         }
-        let summary = words::one_line(summary, summary_width);
+        let summary = format::one_line(summary, summary_width);
         text.line(format!("{:indent$}{summary:<summary_width$}  {remark}", "").trim_end());
     }
     let hidden = plan.steps.len() - shown.len();
     if hidden > 0 {
-        text.line(format!("  and {} in between; --requests lists every step", words::count(hidden, "short check")));
+        text.line(format!("  and {} in between; --requests lists every step", format::count(hidden, "short check")));
     }
 }
 

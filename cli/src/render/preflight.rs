@@ -6,8 +6,8 @@ use windlass_activities::drain::PredictedDrain;
 use windlass_activities::preflight::{Check, CheckVerdict, PreflightReport};
 use windlass_runner::local_time;
 
+use crate::output::format::{self, PushLine as _};
 use crate::output::printable::{quoted, visible};
-use crate::output::words::{self, Lines as _};
 
 /// Where nothing says how wide the reader's screen is.
 const WIDTH: usize = 110;
@@ -120,8 +120,8 @@ fn add_drains(text: &mut String, drains: &[PredictedDrain], width: usize) {
     text.push('\n');
     text.line(format!(
         "drains: {easy} of {} without problems, the slowest takes about {}",
-        words::count(drains.len(), "node"),
-        words::duration(longest)
+        format::count(drains.len(), "node"),
+        format::duration(longest)
     ));
     if troubled.is_empty() {
         return;

@@ -14,7 +14,7 @@ use windlass_sim::openstack::OpenStack;
 use windlass_sim::shape::NetworkPlugin;
 use windlass_workflows::{KURYR_TO_OVN, OVN_TO_SDN, Plan, SDN_TO_OVN};
 
-use crate::output::words::{self, Lines as _};
+use crate::output::format::{self, PushLine as _};
 use crate::render::comparison::Comparison;
 
 /// How many nodes are named in a line.
@@ -27,7 +27,7 @@ pub(crate) struct Rehearsal {
     workflow: String,
     state: RunStatus,
     simulated_seconds: u64,
-    steps: Vec<Step>,
+    steps: Vec<RehearsedStep>,
     planned: Comparison,
     reboots: BTreeMap<String, usize>,
     writes: BTreeMap<String, usize>,
@@ -45,7 +45,7 @@ pub(crate) struct Rehearsal {
 }
 
 #[derive(Serialize)]
-struct Step {
+struct RehearsedStep {
     summary: String,
     seconds: u64,
     attempts: u32,
@@ -53,12 +53,12 @@ struct Step {
 }
 
 /// The simulated world as it was before the run.
-pub(crate) struct Before {
+pub(crate) struct RehearsalBaseline {
     cluster: Baseline,
     cloud: Option<CloudBaseline>,
 }
 
-impl Before {
+impl RehearsalBaseline {
     /// Remembers it as it is now.
     pub(crate) fn of(sim: &Sim) -> Self {
         Self { cluster: Baseline::of(sim), cloud: sim.openstack().map(CloudBaseline::of) }
@@ -68,7 +68,7 @@ impl Before {
     fn of_cloud(&self, sim: &Sim) -> Vec<String> {
         let (Some(cloud), Some(then)) = (sim.openstack(), &self.cloud) else { return Vec::new() };
         let left = CloudBaseline::left_of_kuryr(cloud).into_iter().map(|object| format!("{object} is left in the cloud"));
-        in_words(&then.check_others(cloud)).into_iter().chain(left).collect()
+        describe(&then.check_others(cloud)).into_iter().chain(left).collect()
     }
 }
 
@@ -76,7 +76,7 @@ impl Before {
 const MOST_OF_A_KIND: usize = 10;
 
 /// Writes of one sort to many objects of one kind, put together.
-fn together(writes: BTreeMap<String, usize>) -> BTreeMap<String, usize> {
+fn grouped(writes: BTreeMap<String, usize>) -> BTreeMap<String, usize> {
     let mut kinds: BTreeMap<String, Vec<(String, usize)>> = BTreeMap::new();
     for (write, times) in writes {
         kinds.entry(kind_of(&write)).or_default().push((write, times));
@@ -85,7 +85,7 @@ fn together(writes: BTreeMap<String, usize>) -> BTreeMap<String, usize> {
         if writes.len() <= MOST_OF_A_KIND {
             return writes;
         }
-        let objects = words::count(writes.len(), "object");
+        let objects = format::count(writes.len(), "object");
         vec![(format!("{kind}, {objects}"), writes.iter().map(|(_, times)| times).sum())]
     });
     lines.collect()
@@ -102,7 +102,7 @@ fn kind_of(write: &str) -> String {
 
 impl Rehearsal {
     /// Puts a report together from the history and from what the cluster really went through.
-    pub(crate) async fn of(view: &RunView, plan: &Plan, sim: &Sim, before: &Before, journal: PathBuf) -> Self {
+    pub(crate) async fn of(view: &RunView, plan: &Plan, sim: &Sim, before: &RehearsalBaseline, journal: PathBuf) -> Self {
         let baseline = &before.cluster;
         let end = view.ended_at.unwrap_or(view.state.last_at);
         let audit = sim.audit().records();
@@ -124,7 +124,7 @@ impl Rehearsal {
             Some(_) => Vec::new(),
             None => match destination(&view.state.workflow) {
                 Some(to) if state == RunStatus::Completed => {
-                    let mut found = in_words(&baseline.check_migration(sim, to));
+                    let mut found = describe(&baseline.check_migration(sim, to));
                     found.extend(before.of_cloud(sim));
                     found
                 }
@@ -140,7 +140,7 @@ impl Rehearsal {
             steps: steps(view),
             planned: Comparison::of(plan, view),
             reboots: sim.reboot_counts(),
-            writes: together(writes),
+            writes: grouped(writes),
             cloud_writes,
             updates_asked_for,
             violations,
@@ -159,7 +159,7 @@ impl Rehearsal {
 
     /// The report for people.
     pub(crate) fn text(&self, columns: usize) -> String {
-        let time = |seconds: u64| words::duration(Duration::from_secs(seconds));
+        let time = |seconds: u64| format::duration(Duration::from_secs(seconds));
         let mut text = format!(
             "\nrehearsal of {}: {} after {} of simulated time\n",
             self.workflow,
@@ -173,7 +173,7 @@ impl Rehearsal {
         for step in &self.steps {
             let mark = if step.done { "✓" } else { "✗" };
             let attempts = if step.attempts > 1 { format!(", {} attempts", step.attempts) } else { String::new() };
-            text.line(format!("  {mark} {:<width$}  {}{attempts}", words::one_line(&step.summary, width), time(step.seconds)));
+            text.line(format!("  {mark} {:<width$}  {}{attempts}", format::one_line(&step.summary, width), time(step.seconds)));
         }
         text.push_str(&self.planned.text(columns));
         if self.is_update || self.reboots_all {
@@ -182,7 +182,7 @@ impl Rehearsal {
                 let more = nodes.len().saturating_sub(NAMED);
                 let more = if more > 0 { format!(" and {more} more") } else { String::new() };
                 let named = nodes.iter().take(NAMED).copied().collect::<Vec<_>>().join(", ");
-                text.line(format!("  {} each: {named}{more}", words::count(times, "reboot")));
+                text.line(format!("  {} each: {named}{more}", format::count(times, "reboot")));
             }
         }
         text.push_str("\nwrites to the cluster\n");
@@ -201,7 +201,7 @@ impl Rehearsal {
         }
         text.push_str(&self.verdict());
         let dir = quote(self.journal.display());
-        text.line(format!("journal: {} at {dir}", words::count(usize::try_from(self.events).unwrap_or(usize::MAX), "event")));
+        text.line(format!("journal: {} at {dir}", format::count(usize::try_from(self.events).unwrap_or(usize::MAX), "event")));
         text.line(format!("  windlass --journal {dir} history"));
         text
     }
@@ -244,7 +244,7 @@ impl Rehearsal {
 
 /// What an update has broken.
 fn of_update(view: &RunView, state: RunStatus, sim: &Sim, baseline: &Baseline) -> Vec<String> {
-    let through = gone_through(view);
+    let through = versions_visited(view);
     let hops: Vec<&str> = through.iter().map(String::as_str).collect();
     let violations = match state {
         RunStatus::Completed => baseline.check_update(sim, &hops),
@@ -252,10 +252,10 @@ fn of_update(view: &RunView, state: RunStatus, sim: &Sim, baseline: &Baseline) -
         RunStatus::Failed | RunStatus::Cancelled if view.state.held.is_empty() => baseline.check_given_back(sim),
         RunStatus::Failed | RunStatus::Cancelled | RunStatus::Running | RunStatus::Waiting | RunStatus::Parked => Vec::new(),
     };
-    in_words(&violations)
+    describe(&violations)
 }
 
-fn in_words(violations: &[Violation]) -> Vec<String> {
+fn describe(violations: &[Violation]) -> Vec<String> {
     violations.iter().map(ToString::to_string).collect()
 }
 
@@ -269,7 +269,7 @@ fn destination(workflow: &str) -> Option<NetworkPlugin> {
 }
 
 /// The versions that the workflow says it went through.
-fn gone_through(view: &RunView) -> Vec<String> {
+fn versions_visited(view: &RunView) -> Vec<String> {
     let Some(RunEnd::Completed(output)) = &view.state.ended else { return Vec::new() };
     let output = output.to_value();
     let releases = output["through"].as_array().map(Vec::as_slice).unwrap_or_default();
@@ -279,10 +279,10 @@ fn gone_through(view: &RunView) -> Vec<String> {
 /// A digest in full would push the times off the screen; the history has it.
 const SUMMARY_WIDTH: usize = 72;
 
-fn steps(view: &RunView) -> Vec<Step> {
+fn steps(view: &RunView) -> Vec<RehearsedStep> {
     let acts = view.steps.iter().filter(|step| matches!(step.kind, StepKind::Activity { .. }));
-    acts.map(|step| Step {
-        summary: words::one_line(&step.summary, SUMMARY_WIDTH),
+    acts.map(|step| RehearsedStep {
+        summary: format::one_line(&step.summary, SUMMARY_WIDTH),
         seconds: step.ended_at.unwrap_or(view.state.last_at).since(step.started_at).as_secs(),
         attempts: step.attempts,
         done: step.state == StepState::Done,

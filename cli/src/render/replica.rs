@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use windlass_engine::Timestamp;
 use windlass_runner::ReplicaStatus;
 
-use crate::output::words;
+use crate::output::format;
 
 /// In one line, for people.
 pub(crate) fn text(status: &ReplicaStatus, now: Timestamp) -> String {
@@ -13,8 +13,8 @@ pub(crate) fn text(status: &ReplicaStatus, now: Timestamp) -> String {
     let error = state.error.as_ref().map(|error| format!(": {error}")).unwrap_or_default();
     let lag = match status.since {
         Some(since) => {
-            let records = words::count(usize::try_from(status.behind).unwrap_or(usize::MAX), "record");
-            format!("{records} behind for {}", words::duration(now.since(since)))
+            let records = format::count(usize::try_from(status.behind).unwrap_or(usize::MAX), "record");
+            format!("{records} behind for {}", format::duration(now.since(since)))
         }
         None => "up to date".to_owned(),
     };
@@ -29,7 +29,7 @@ pub(crate) fn object(status: &ReplicaStatus) -> Value {
         "required": required,
         "held_to": state.held_to,
         "behind": status.behind,
-        "since": status.since.map(words::rfc3339),
+        "since": status.since.map(format::rfc3339),
         "error": state.error,
         "refused": state.refused,
     })

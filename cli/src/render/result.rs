@@ -28,7 +28,7 @@ pub(crate) fn follow_up(run: &OpenRun) -> Vec<String> {
 }
 
 /// What ended a run, and the command that continues with what is left, which workflows put on a line of its own.
-pub(crate) fn way_on(error: &str) -> (String, Option<&str>) {
+pub(crate) fn split_next_command(error: &str) -> (String, Option<&str>) {
     // The error may quote the cluster: only a command that shows a plan and asks is passed on as advice.
     let is_start = |command: &&str| match command.split(' ').collect::<Vec<_>>()[..] {
         ["windlass", "start", "eus-update" | "cluster-update", "--to" | "--to-image", target] => quote(target) == target,
@@ -63,10 +63,10 @@ mod tests {
 
     #[test]
     fn the_way_on_is_a_command_of_its_own() {
-        assert_eq!(way_on("degraded\nTo continue now: windlass start eus-update --to $(id)").1, None);
+        assert_eq!(split_next_command("degraded\nTo continue now: windlass start eus-update --to $(id)").1, None);
         let error = "ana rejected gate go\nTo continue with the pools that are still paused: windlass start eus-update --to 4.18";
-        assert_eq!(way_on(error), ("ana rejected gate go".to_owned(), Some("windlass start eus-update --to 4.18")));
-        assert_eq!(way_on("the graph moved"), ("the graph moved".to_owned(), None));
+        assert_eq!(split_next_command(error), ("ana rejected gate go".to_owned(), Some("windlass start eus-update --to 4.18")));
+        assert_eq!(split_next_command("the graph moved"), ("the graph moved".to_owned(), None));
     }
 
     #[test]

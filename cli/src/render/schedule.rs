@@ -8,7 +8,7 @@ use windlass_engine::{Activity, OpenCommand, Timestamp};
 use windlass_runner::local_time;
 use windlass_workflows::WINDOW_SIGNAL;
 
-use crate::output::words;
+use crate::output::format;
 use crate::render::calendar;
 
 /// How many deadlines are shown, the nearest first.
@@ -18,13 +18,13 @@ const DEADLINES_SHOWN: usize = 3;
 const SHOWN: usize = 4;
 
 /// What a run's history says about when it goes on.
-pub(crate) struct Schedule {
+pub(crate) struct RunSchedule {
     calendar: Option<Calendar>,
     awaited: Option<(FindWindow, Placement)>,
     deadlines: Vec<Deadline>,
 }
 
-impl Schedule {
+impl RunSchedule {
     /// Reads it off the history.
     pub(crate) fn of(view: &RunView) -> Self {
         let input = view.state.input.to_value();
@@ -42,7 +42,7 @@ impl Schedule {
     pub(crate) fn awaited(&self) -> Option<String> {
         let (asked, found) = self.awaited.as_ref()?;
         let (begins, latest) = (asked.calendar.local_text(found.begin_at), asked.calendar.local_text(found.latest_start));
-        let needs = words::duration(std::time::Duration::from_secs(asked.need_seconds));
+        let needs = format::duration(std::time::Duration::from_secs(asked.need_seconds));
         Some(format!("to {} ({needs} at most): continues at {begins}, latest safe start {latest}", asked.step))
     }
 
@@ -80,7 +80,7 @@ impl Schedule {
             } else {
                 ""
             };
-            let left = words::duration(deadline.at.since(now));
+            let left = format::duration(deadline.at.since(now));
             let days = if deadline.at <= now { "over".to_owned() } else { format!("in {left}") };
             format!(
                 "{mark}{} ({days}): {} ({}); {}",
@@ -103,7 +103,7 @@ impl Schedule {
         let object = |deadline: &Deadline| {
             json!({
                 "what": deadline.what,
-                "at": words::rfc3339(deadline.at),
+                "at": format::rfc3339(deadline.at),
                 "source": deadline.source,
                 "consequence": deadline.consequence,
                 "pressing": deadline.escalate_at() <= now,

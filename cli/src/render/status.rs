@@ -8,14 +8,14 @@ use windlass_engine::RunEnd;
 use windlass_engine::view::{Decision, GateView, RunStatus, StepKind, StepState, StepView};
 use windlass_runner::local_time;
 
+use crate::output::format::{self, PushLine as _};
 use crate::output::printable::{Printable, quoted};
 use crate::output::ui::Ui;
-use crate::output::words::{self, Lines as _};
-use crate::render::cause::{Outlook, Situation, rough};
-use crate::render::list::{Row, ago};
+use crate::render::cause::{Situation, TimeRemaining, rough};
+use crate::render::list::{RunSummary, ago};
 use crate::render::result::{follow_up, result};
-use crate::render::schedule::Schedule;
-use crate::render::standing::Standing;
+use crate::render::run_details::RunDetails;
+use crate::render::schedule::RunSchedule;
 use crate::render::wrap::wrap;
 use crate::render::{change, logbook, options, parked, replica, rollout};
 
@@ -26,7 +26,7 @@ const HEAD: usize = 13;
 #[derive(Serialize)]
 pub(crate) struct Object {
     #[serde(flatten)]
-    row: Row,
+    row: RunSummary,
     ended_at: Option<String>,
     steps_done: usize,
     worker: Option<LockOwnerObject>,
@@ -49,7 +49,7 @@ struct LockOwnerObject {
     since: String,
 }
 
-impl Standing<'_> {
+impl RunDetails<'_> {
     /// The run for programs.
     pub(crate) fn object(&self) -> Object {
         let view = self.view;
@@ -58,24 +58,24 @@ impl Standing<'_> {
             Some(RunEnd::Failed(error) | RunEnd::Cancelled(error)) => (None, Some(error.clone())),
             None => (None, None),
         };
-        let schedule = Schedule::of(view);
-        let held = |(key, change): (&String, &windlass_engine::HeldChange)| json!({"key": key, "text": change.text, "prior": change.prior.to_value(), "since": words::rfc3339(change.since)});
+        let schedule = RunSchedule::of(view);
+        let held = |(key, change): (&String, &windlass_engine::HeldChange)| json!({"key": key, "text": change.text, "prior": change.prior.to_value(), "since": format::rfc3339(change.since)});
         Object {
-            row: Row::of(&view.state),
-            ended_at: view.ended_at.map(words::rfc3339),
+            row: RunSummary::of(&view.state),
+            ended_at: view.ended_at.map(format::rfc3339),
             steps_done: view.steps_done(),
             worker: self.worker.filter(|_| !view.status().is_end()).map(|owner| LockOwnerObject {
                 pid: owner.pid,
                 host: owner.host.clone(),
-                since: words::rfc3339(owner.since),
+                since: format::rfc3339(owner.since),
             }),
             waiting_on: view.current().map(|step| self.wait_object(step)).collect(),
             gates: view.gates.iter().map(gate_object).collect(),
             windows: schedule.window_objects(self.now),
             deadlines: schedule.deadline_objects(self.now),
             held: view.state.held.iter().map(held).collect(),
-            mirror: self.mirror.map(replica::object),
-            parked: logbook::standstill(&view.state),
+            mirror: self.replica.map(replica::object),
+            parked: logbook::suspension_reason(&view.state),
             error,
             output,
         }
@@ -84,14 +84,14 @@ impl Standing<'_> {
     fn wait_object(&self, step: &StepView) -> Value {
         let (what, name) = match &step.kind {
             StepKind::Activity { name, .. } => ("activity", name.clone()),
-            StepKind::Timer { due_at } => ("timer", words::rfc3339(*due_at)),
+            StepKind::Timer { due_at } => ("timer", format::rfc3339(*due_at)),
             StepKind::Signal { name } => ("signal", name.clone()),
             StepKind::Gate { name } => ("gate", name.clone()),
         };
-        let mut object = json!({"what": what, "name": name, "number": step.command.0, "step": step.summary, "since": words::rfc3339(step.started_at)});
+        let mut object = json!({"what": what, "name": name, "number": step.command.0, "step": step.summary, "since": format::rfc3339(step.started_at)});
         if let Some(progress) = self.situation().progress_of(step) {
             object["why"] = json!(progress.text);
-            object["why_since"] = json!(words::rfc3339(progress.at));
+            object["why_since"] = json!(format::rfc3339(progress.at));
             if let Some(details) = &progress.details {
                 object["report"] = details.to_value();
             }
@@ -103,7 +103,7 @@ impl Standing<'_> {
             object["timeout_seconds"] = json!(limit.as_secs());
         }
         if let StepState::RetryDue { due_at } = step.state {
-            object["retry_at"] = json!(words::rfc3339(due_at));
+            object["retry_at"] = json!(format::rfc3339(due_at));
         }
         if let Some(error) = &step.error {
             object["error"] = json!(error.message);
@@ -131,7 +131,7 @@ impl Standing<'_> {
         };
         section("now", self.under_way(width));
         section("gates", self.gates());
-        let schedule = Schedule::of(self.view);
+        let schedule = RunSchedule::of(self.view);
         section("windows", schedule.windows(self.now));
         let mut deadlines = schedule.deadlines(self.now, ui.verbose());
         deadlines.extend(self.situation().next_check().filter(|_| ui.verbose()));
@@ -152,31 +152,31 @@ impl Standing<'_> {
             ("run", state.run.to_string()),
             ("workflow", format!("{} (revision {}, windlass {})", state.workflow, state.revision, self.view.build)),
             ("cluster", state.cluster.clone().unwrap_or_else(|| "none".to_owned())),
-            ("state", self.state_in_words(status)),
+            ("state", self.describe_state(status)),
             ("started", format!("{} by {}", local_time::moment(state.started_at), self.view.by)),
         ];
         if let Some(ended) = self.view.ended_at {
             rows.push((
                 "ended",
-                format!("{}, after {}", local_time::moment(ended), words::duration(ended.since(state.started_at))),
+                format!("{}, after {}", local_time::moment(ended), format::duration(ended.since(state.started_at))),
             ));
         } else {
-            rows.push(("running for", words::duration(self.now.since(state.started_at))));
+            rows.push(("running for", format::duration(self.now.since(state.started_at))));
             rows.push(("driven by", self.driver()));
         }
-        if let Some(mirror) = self.mirror {
+        if let Some(mirror) = self.replica {
             rows.push(("mirror", replica::text(mirror, self.now)));
         }
         let done = self.view.steps_done();
         let open = self.situation().steps().len();
-        let outlook = match self.situation().outlook() {
+        let time_remaining = match self.situation().time_remaining() {
             // The time without a worker is nobody's delay.
-            Outlook::Left(_) | Outlook::Overdue(_) if self.worker.is_none() => String::new(),
-            Outlook::Unknown => String::new(),
-            Outlook::Left(left) => format!("; about {} left", rough(left)),
-            Outlook::Overdue(late) => format!("; overdue by {}", rough(late)),
+            TimeRemaining::Left(_) | TimeRemaining::Overdue(_) if self.worker.is_none() => String::new(),
+            TimeRemaining::Unknown => String::new(),
+            TimeRemaining::Left(left) => format!("; about {} left", rough(left)),
+            TimeRemaining::Overdue(late) => format!("; overdue by {}", rough(late)),
         };
-        rows.push(("steps", format!("{done} done, {open} in progress{outlook}")));
+        rows.push(("steps", format!("{done} done, {open} in progress{time_remaining}")));
         if let Some(end) = &state.ended {
             match end {
                 RunEnd::Completed(output) => rows.extend(result(output).map(|result| ("result", result))),
@@ -191,7 +191,7 @@ impl Standing<'_> {
         text
     }
 
-    fn state_in_words(&self, status: RunStatus) -> String {
+    fn describe_state(&self, status: RunStatus) -> String {
         let paused = self.view.state.paused.as_ref().map(|pause| format!(", paused by {}: {}", pause.by, pause.reason));
         let word = match status {
             RunStatus::Running if self.worker.is_none() => "interrupted",
@@ -279,7 +279,7 @@ impl Standing<'_> {
             | StepState::GivenUp => {}
         }
         if let Some(limit) = step.timeout {
-            lines.push(format!("  timeout of each attempt: {}", words::duration(limit)));
+            lines.push(format!("  timeout of each attempt: {}", format::duration(limit)));
         }
         if let Some(error) = &step.error {
             lines.push(format!("  last error: {error}"));
@@ -311,9 +311,9 @@ impl Standing<'_> {
     fn held(&self) -> Vec<String> {
         let is_over = self.view.state.ended.is_some();
         let lines = |held: &windlass_engine::HeldChange| {
-            let since = format!("{}, since {}", change::what(held), local_time::moment(held.since));
+            let since = format!("{}, since {}", change::describe(held), local_time::moment(held.since));
             // An open run reverts it; by hand that would only be in its way.
-            let way_back = change::with_way_back(held).into_iter().skip(1).filter(move |_| is_over);
+            let way_back = change::with_revert_command(held).into_iter().skip(1).filter(move |_| is_over);
             std::iter::once(since).chain(way_back).collect::<Vec<_>>()
         };
         self.view.state.held.values().flat_map(lines).collect()
@@ -336,7 +336,7 @@ fn gate_object(gate: &GateView) -> Value {
         (None, None) => "closed",
     };
     let mut object =
-        json!({"gate": gate.name, "state": state, "text": gate.text, "opened_at": gate.opened_at.map(words::rfc3339)});
+        json!({"gate": gate.name, "state": state, "text": gate.text, "opened_at": gate.opened_at.map(format::rfc3339)});
     if gate.is_open() {
         object["digest"] = json!(gate.digest());
     }
@@ -344,7 +344,7 @@ fn gate_object(gate: &GateView) -> Value {
         object["seen"] = json!(decision.seen);
         object["plan"] = json!(decision.plan);
         object["by"] = json!(decision.by);
-        object["at"] = json!(words::rfc3339(decision.at));
+        object["at"] = json!(format::rfc3339(decision.at));
         object["reason"] = json!(decision.reason);
     }
     object

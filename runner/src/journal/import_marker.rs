@@ -9,7 +9,7 @@ use windlass_engine::archive::{ImportError, import_run};
 use windlass_engine::journal::{DiskJournal, private};
 use windlass_engine::{Record, RunId};
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 
 /// The file beside the journal.
 const FILE: &str = "import.json";
@@ -38,7 +38,7 @@ impl ImportMarker {
             return if mark.run == run { Ok(Self { path, is_resumed: true }) } else { Err(unfinished(&mark)) };
         }
         let text = serde_json::to_vec(&PendingImport { run, finish })
-            .map_err(|e| Failure::new(Kind::Failed, format!("the import can't be recorded: {e}"), "retry"))?;
+            .map_err(|e| Failure::new(FailureClass::Failed, format!("the import can't be recorded: {e}"), "retry"))?;
         let write = || {
             let mut file = private::create(&path)?;
             file.write_all(&text)?;
@@ -98,5 +98,5 @@ fn read(dir: &Path) -> Result<Option<PendingImport>, Failure> {
 
 fn unfinished(mark: &PendingImport) -> Failure {
     let message = format!("the import of run {:#} was interrupted, so its history may be incomplete", mark.run);
-    Failure::new(Kind::NeedsPerson, message, mark.finish.clone())
+    Failure::new(FailureClass::NeedsPerson, message, mark.finish.clone())
 }

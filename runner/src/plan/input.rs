@@ -18,7 +18,7 @@ use windlass_workflows::{
     Terms,
 };
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 use crate::roles::Purpose;
 
 /// The input of a run.
@@ -92,7 +92,7 @@ impl WorkflowInput {
             Self::ToOvn(input) | Self::ToSdn(input) => Json::of(input),
             Self::FromKuryr(input) => Json::of(input),
         };
-        written.map_err(|e| Failure::new(Kind::Failed, format!("the input can't be written as JSON: {e}"), "plan again"))
+        written.map_err(|e| Failure::new(FailureClass::Failed, format!("the input can't be written as JSON: {e}"), "plan again"))
     }
 
     /// The role that its options need and that planning does not use.
@@ -208,7 +208,9 @@ impl WorkflowInput {
 
 /// The commands run here, and a probe that can't be started would stop the run in the middle of a night.
 pub fn refuse_missing_programs(probes: &HealthProbes) -> Result<(), Failure> {
-    probes.check_programs().map_err(|error| Failure::with_advice(Kind::Usage, &error, "correct the probes, then plan again"))
+    probes
+        .check_programs()
+        .map_err(|error| Failure::with_advice(FailureClass::Usage, &error, "correct the probes, then plan again"))
 }
 
 /// What the cluster tells, with what a person expects in its place.

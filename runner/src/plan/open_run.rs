@@ -11,7 +11,7 @@ use windlass_engine::{OpenRun, RunId};
 
 use crate::connect::ClusterAccess;
 use crate::event::RunnerEvent;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 use crate::journal::find_worker;
 use crate::runner::Runner;
 use crate::{local_time, ownership};
@@ -24,7 +24,7 @@ pub struct BlockingRun {
     pub summary: String,
     /// The command that continues it, or shows it if it is running.
     pub next: String,
-    kind: Kind,
+    kind: FailureClass,
 }
 
 /// The checks that fail because a run is at work.
@@ -84,17 +84,17 @@ impl BlockingRun {
             (Some(owner), None) if run.parked.is_none() => {
                 let since = local_time::moment(owner.since);
                 let summary = format!("{title} is running on this cluster: pid {} on {}, since {since}", owner.pid, owner.host);
-                (Kind::Busy, summary, format!("windlass status {id:#} --watch"))
+                (FailureClass::Busy, summary, format!("windlass status {id:#} --watch"))
             }
             (_, Some(pause)) => {
                 let summary = format!("{title} is open on this cluster, paused by {}: {}", pause.by, pause.reason);
-                (Kind::NeedsPerson, summary, format!("windlass unpause {id:#} && windlass resume {id:#}"))
+                (FailureClass::NeedsPerson, summary, format!("windlass unpause {id:#} && windlass resume {id:#}"))
             }
             (Some(_), None) => {
-                (Kind::NeedsPerson, format!("{title} is parked on this cluster"), format!("windlass explain {id:#}"))
+                (FailureClass::NeedsPerson, format!("{title} is parked on this cluster"), format!("windlass explain {id:#}"))
             }
             (None, None) => (
-                Kind::NeedsPerson,
+                FailureClass::NeedsPerson,
                 format!("{title} is open on this cluster and not running, last active {last_active}"),
                 format!("windlass resume {id:#}"),
             ),
@@ -119,7 +119,7 @@ impl BlockingRun {
 
     /// Why a plan that was just shown can't be carried out now.
     pub fn blocks(&self, workflow: &str) -> Failure {
-        Failure::new(Kind::Failed, format!("{workflow} can't start while run {:#} is open", self.run), self.next.clone())
+        Failure::new(FailureClass::Failed, format!("{workflow} can't start while run {:#} is open", self.run), self.next.clone())
     }
 
     /// The same for the checks of a preflight: a pool that the run has paused must not be unpaused by hand.
@@ -172,10 +172,10 @@ mod tests {
         let owner = LockOwner { pid: 4242, host: "bastion".to_owned(), since: Timestamp::from_micros(0) };
         let run = run("eus-update", &serde_json::json!({"target": "4.18"}));
         let idle = BlockingRun::of(&run, None).refusal();
-        assert_eq!((idle.kind, idle.next.as_str()), (Kind::NeedsPerson, "windlass resume 8a8a8a8a"));
+        assert_eq!((idle.kind, idle.next.as_str()), (FailureClass::NeedsPerson, "windlass resume 8a8a8a8a"));
         assert!(idle.message.starts_with("run 8a8a8a8a (eus-update to 4.18) is open on this cluster and not running"));
         let driven = BlockingRun::of(&run, Some(&owner)).refusal();
-        assert_eq!((driven.kind, driven.next.as_str()), (Kind::Busy, "windlass status 8a8a8a8a --watch"));
+        assert_eq!((driven.kind, driven.next.as_str()), (FailureClass::Busy, "windlass status 8a8a8a8a --watch"));
         assert!(driven.message.contains("pid 4242 on bastion"), "{}", driven.message);
     }
 }

@@ -18,7 +18,7 @@ use super::open_run::BlockingRun;
 use super::prepared::PreparedRun;
 use super::survey::{Survey, draft_failure};
 use crate::connect::ClusterAccess;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 use crate::roles;
 use crate::runner::{Runner, RunnerFuture};
 
@@ -60,7 +60,7 @@ impl Planner {
                 // Said at once instead of once for each step that would never begin.
                 calendar
                     .first_from(clock.now())
-                    .map_err(|e| Failure::with_advice(Kind::Usage, &e.to_string(), "correct the windows"))?;
+                    .map_err(|e| Failure::with_advice(FailureClass::Usage, &e.to_string(), "correct the windows"))?;
             }
             if input.terms().is_none() {
                 return self.replan(input).await;
@@ -140,8 +140,9 @@ async fn plan_for(
 /// An address that the cluster would refuse only once the run has started.
 pub(super) fn refuse_bad_upstream(input: &WorkflowInput) -> Result<(), Failure> {
     let url = input.terms().and_then(|terms| terms.upstream.as_deref());
-    url.map_or(Ok(()), check_address)
-        .map_err(|error| Failure::with_advice(Kind::Usage, &error.message, "write it as in: --upstream https://HOST/PATH"))
+    url.map_or(Ok(()), check_address).map_err(|error| {
+        Failure::with_advice(FailureClass::Usage, &error.message, "write it as in: --upstream https://HOST/PATH")
+    })
 }
 
 /// The update service that a person named does not answer: another channel on the cluster would not help.

@@ -9,7 +9,7 @@ use windlass_workflows::foresight::draft;
 use super::input::WorkflowInput;
 use super::planner::{Planner, refuse_bad_upstream};
 use super::survey::{Survey, draft_failure};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 use crate::runner::RunnerFuture;
 
 impl Planner {
@@ -44,7 +44,7 @@ impl Planner {
                     let draft =
                         draft(cluster, clock, input.workflow(), &input.json()?, &estimates).await.map_err(draft_failure)?;
                     draft.preflight.ok_or_else(|| {
-                        Failure::new(Kind::Failed, "this workflow has no preflight checks", "run `windlass plan` instead")
+                        Failure::new(FailureClass::Failed, "this workflow has no preflight checks", "run `windlass plan` instead")
                     })
                 }
             }

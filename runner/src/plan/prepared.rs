@@ -4,7 +4,7 @@ use windlass_engine::Json;
 use windlass_workflows::Plan;
 use windlass_workflows::outline::Outline;
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 
 /// A plan, and the input of the run that carries it out.
 pub struct PreparedRun {
@@ -21,7 +21,7 @@ impl PreparedRun {
             [] => Ok(()),
             blockers => {
                 let message = format!("{} can't start on this cluster: {}", self.plan.workflow, join_blockers(blockers));
-                Err(Failure::new(Kind::Failed, message, RESOLVE))
+                Err(Failure::new(FailureClass::Failed, message, RESOLVE))
             }
         }
     }
@@ -36,7 +36,7 @@ impl PreparedRun {
         };
         let is_left = self.plan.warnings.iter().any(|warning| warning.starts_with("lock: "));
         let next = if is_left { LEFT_BEHIND } else { RESOLVE };
-        Err(Failure::new(Kind::Failed, message, next))
+        Err(Failure::new(FailureClass::Failed, message, next))
     }
 
     /// The gates that are approved in advance.

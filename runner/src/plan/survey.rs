@@ -7,7 +7,7 @@ use windlass_cluster::Cluster;
 use windlass_engine::foresee::Unforeseeable;
 use windlass_engine::{Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, RunId};
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 
 /// How often a read is tried before the plan is given up: an API server that restarts is back within half a minute.
 const READ_ATTEMPTS: u32 = 7;
@@ -42,9 +42,11 @@ impl Survey<'_> {
 pub(super) fn draft_failure(error: Unforeseeable<ActivityError>) -> Failure {
     match error {
         Unforeseeable::Oracle(error) => survey_failure(&error),
-        other @ (Unforeseeable::Broken(_) | Unforeseeable::Signal(_) | Unforeseeable::Endless(_)) => {
-            Failure::new(Kind::Failed, format!("can't make a plan: {other}"), "this is a bug in windlass, please report it")
-        }
+        other @ (Unforeseeable::Broken(_) | Unforeseeable::Signal(_) | Unforeseeable::Endless(_)) => Failure::new(
+            FailureClass::Failed,
+            format!("can't make a plan: {other}"),
+            "this is a bug in windlass, please report it",
+        ),
     }
 }
 
@@ -52,8 +54,8 @@ fn survey_failure(error: &ActivityError) -> Failure {
     let other = ["forbidden", "unreadable", "not-found", "refused"];
     let kind = match error.kind {
         // What was asked for can't be had on this cluster.
-        FailureKind::Permanent if !other.contains(&error.code.as_str()) => Kind::Usage,
-        FailureKind::Permanent | FailureKind::Transient | FailureKind::Unknown => Kind::Failed,
+        FailureKind::Permanent if !other.contains(&error.code.as_str()) => FailureClass::Usage,
+        FailureKind::Permanent | FailureKind::Transient | FailureKind::Unknown => FailureClass::Failed,
     };
     let otherwise = match error.code.as_str() {
         "forbidden" => "`windlass rbac WORKFLOW` prints the permissions to ask for",

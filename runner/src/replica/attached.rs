@@ -14,7 +14,7 @@ use super::configure::{RESPONSE_TIMEOUT, ReplicaSetup, sleep_real_time};
 use super::options::{IN_CLUSTER, ReplicaOptions};
 use super::saved::SavedReplica;
 use crate::event::RunnerEvent;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 use crate::runner::Runner;
 
 /// The state is written down so often at the most.
@@ -112,12 +112,12 @@ impl AttachedReplica {
             self.stop();
             let next =
                 format!("take over its runs with `windlass adopt --from {}`, or use another mirror with --mirror", quote(target));
-            return Err(Failure::new(Kind::Failed, message, next));
+            return Err(Failure::new(FailureClass::Failed, message, next));
         }
         if options.target.is_some() {
             self.stop();
             let next = format!("make {target} available, or use another mirror with --mirror");
-            return Err(Failure::with_advice(Kind::Failed, &message, &next));
+            return Err(Failure::with_advice(FailureClass::Failed, &message, &next));
         }
         runner.report(RunnerEvent::ReplicaUnavailable { replica: target, cause: &why, required: self.remembered.required });
         Ok(())

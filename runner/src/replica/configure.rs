@@ -12,7 +12,7 @@ use windlass_engine::mirror::{Directory, MirrorTarget};
 
 use super::options::{IN_CLUSTER, NONE, ReplicaOptions};
 use super::saved::{LastKnownReplica, SavedReplica};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 
 /// What a mirror is told of.
 pub(super) struct ReplicaSetup<'a> {
@@ -100,7 +100,7 @@ impl ReplicaSetup<'_> {
             () = sleep_real_time(self.clock, RESPONSE_TIMEOUT) => "it does not answer".to_owned(),
         };
         let message = format!("the mirror {from} is still marked as required, and that can't be changed: {why}");
-        Err(Failure::new(Kind::Failed, message, format!("make {from} reachable, then retry")))
+        Err(Failure::new(FailureClass::Failed, message, format!("make {from} reachable, then retry")))
     }
 }
 

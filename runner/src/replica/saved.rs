@@ -10,7 +10,7 @@ use windlass_engine::journal::private;
 use windlass_engine::mirror::MirrorState;
 
 use super::options::{IN_CLUSTER, NONE};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 
 /// What is remembered beside the journal.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -53,7 +53,7 @@ impl SavedReplica {
         };
         serde_json::from_slice(&text).map(Some).map_err(|error| {
             let next = format!("remove {} and name the mirror again with --mirror", path.display());
-            Failure::new(Kind::Failed, format!("can't parse {}: {error}", path.display()), next)
+            Failure::new(FailureClass::Failed, format!("can't parse {}: {error}", path.display()), next)
         })
     }
 

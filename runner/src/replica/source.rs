@@ -9,7 +9,7 @@ use windlass_cluster::shell::quote;
 use windlass_engine::mirror::{Adoptable, MirrorError, adoptable, read_directory};
 
 use super::options::IN_CLUSTER;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, FailureClass};
 
 /// Where the mirrors of lost journals are.
 pub(crate) enum ReplicaSource {
@@ -35,7 +35,7 @@ impl ReplicaSource {
             Self::Directory(path) => {
                 let path = path.clone();
                 let read = tokio::task::spawn_blocking(move || read_directory(&path)).await;
-                read.map_err(|error| Failure::new(Kind::Failed, format!("reading the mirror crashed: {error}"), "retry"))?
+                read.map_err(|error| Failure::new(FailureClass::Failed, format!("reading the mirror crashed: {error}"), "retry"))?
             }
         };
         copies.and_then(|copies| adoptable(&copies)).map_err(|error| self.unusable(&error))
@@ -45,20 +45,20 @@ impl ReplicaSource {
         let name = quote(self.name());
         match (self, error) {
             (Self::Directory(_), MirrorError::Trouble(why)) => Failure::new(
-                Kind::Failed,
+                FailureClass::Failed,
                 format!("mirror {name}: {why}"),
                 format!("check that {name} exists and is mounted, then retry"),
             ),
             (Self::Directory(_), MirrorError::Refused(why)) => Failure::new(
-                Kind::Damaged,
+                FailureClass::Damaged,
                 format!("mirror {name}: {why}"),
                 format!("`windlass --journal {name}/JOURNAL verify` shows the damage; or adopt from another copy"),
             ),
             (Self::Cluster(_), MirrorError::Trouble(why)) => {
-                Failure::with_advice(Kind::Failed, &format!("mirror {name}: {why}"), "fix this, then retry")
+                Failure::with_advice(FailureClass::Failed, &format!("mirror {name}: {why}"), "fix this, then retry")
             }
             (Self::Cluster(_), MirrorError::Refused(why)) => Failure::new(
-                Kind::Damaged,
+                FailureClass::Damaged,
                 format!("mirror {name}: {why}"),
                 "`oc get secret -n windlass -l windlass.dev/journal` shows what is there; restore it, or adopt from another copy",
             ),

@@ -5,8 +5,8 @@ use windlass_cluster::{PlainHttp, Settings};
 use windlass_engine::view::RunStatus;
 use windlass_engine::{Event, Json, Update};
 use windlass_runner::{
-    ActiveWorker, ClusterAccess, ClusterEndpoint, GatePolicy, Kind, ResumeOptions, Resumed, Runner, Session, StartOptions,
-    WorkflowInput,
+    ActiveWorker, ClusterAccess, ClusterEndpoint, FailureClass, GatePolicy, ResumeOptions, Resumed, Runner, Session,
+    StartOptions, WorkflowInput,
 };
 use windlass_sim::check::Baseline;
 use windlass_sim::{ClusterShape, Scenario};
@@ -30,7 +30,7 @@ async fn an_interrupted_run_resumes_and_completes() {
     assert!(interrupted.ended.is_none() && !interrupted.held.is_empty());
 
     let refusal = runner.starter(&access).await.err().expect("the open run blocks a new one");
-    assert_eq!(refusal.kind, Kind::NeedsPerson, "{refusal}");
+    assert_eq!(refusal.kind, FailureClass::NeedsPerson, "{refusal}");
 
     let options = ResumeOptions::default();
     let Resumed::Ready(session) = runner.resume(&access, &options).await.unwrap() else {

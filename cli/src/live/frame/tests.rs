@@ -17,7 +17,7 @@ fn seconds(at: i64) -> Timestamp {
 }
 
 /// A board of a run; each event comes ten seconds after the one before.
-fn board(events: Vec<Event>) -> Board {
+fn board(events: Vec<Event>) -> WatchedRun {
     let run = RunId::from_bytes([0xab; 16]);
     let started = Event::RunStarted {
         workflow: "eus-update".to_owned(),
@@ -32,7 +32,7 @@ fn board(events: Vec<Event>) -> Board {
         Record { global: seq, run, seq, at, event }
     });
     let first = records.next().expect("a run has a first event");
-    let mut board = Board::new(RunView::begin(&first).expect("it is RunStarted"));
+    let mut board = WatchedRun::new(RunView::begin(&first).expect("it is RunStarted"));
     records.for_each(|record| assert!(board.apply(&record)));
     board
 }
@@ -119,14 +119,14 @@ fn blocked_drain(nodes: usize, since: i64) -> WaitReport {
     }
 }
 
-fn report(board: &mut Board, command: u32, text: &str, at: i64, details: Option<&WaitReport>) {
+fn report(board: &mut WatchedRun, command: u32, text: &str, at: i64, details: Option<&WaitReport>) {
     let details = details.map(|details| Json::of(details).expect("it is JSON"));
     let run = board.view.state.run;
     board.hear(&Progress { run, command: CommandId(command), text: text.to_owned(), at: seconds(at), details });
 }
 
 /// Lines with what stands at their right end.
-fn check(board: &Board, now: i64, size: (usize, usize), expect: &[(&str, &str)]) {
+fn check(board: &WatchedRun, now: i64, size: (usize, usize), expect: &[(&str, &str)]) {
     let spread = |(left, right): &(&str, &str)| {
         let gap = if right.is_empty() { 0 } else { size.0 - console::measure_text_width(left) - right.len() };
         format!("{left}{}{right}", " ".repeat(gap))
@@ -134,7 +134,7 @@ fn check(board: &Board, now: i64, size: (usize, usize), expect: &[(&str, &str)])
     assert_eq!(lines(board, now, size), expect.iter().map(spread).collect::<Vec<_>>());
 }
 
-fn lines(board: &Board, now: i64, size: (usize, usize)) -> Vec<String> {
+fn lines(board: &WatchedRun, now: i64, size: (usize, usize)) -> Vec<String> {
     let lines = frame(board, seconds(now), &plain(size.0, size.1));
     for line in &lines {
         assert!(console::measure_text_width(line) <= size.0, "{line:?} is too wide");
@@ -238,7 +238,7 @@ fn trouble_is_marked_and_explained() {
 
 #[test]
 fn a_person_is_needed_for_gates_parked_runs_lasting_problems_and_late_steps() {
-    let check = |board: &Board, now: i64, expect: Option<&str>| {
+    let check = |board: &WatchedRun, now: i64, expect: Option<&str>| {
         let expect = expect.map(|why| format!("eus-update abababab: {why}"));
         assert_eq!(board.needs_person(seconds(now)), expect);
     };

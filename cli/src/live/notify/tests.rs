@@ -9,8 +9,8 @@ use super::*;
 use crate::output::ui::{Detail, Format};
 
 /// A run that grows, and who is called for it.
-struct Scene {
-    board: Board,
+struct Harness {
+    board: WatchedRun,
     dir: tempfile::TempDir,
     notifier: Notifier,
 }
@@ -30,7 +30,7 @@ fn notifier(dir: &Path, command: &str) -> Notifier {
     Notifier::new(Ui::new(Format::Table, Detail::Normal, false), channels, Some(dir.join(FILE)))
 }
 
-impl Scene {
+impl Harness {
     fn new() -> Self {
         let started = Event::RunStarted {
             workflow: "eus-update".to_owned(),
@@ -42,7 +42,7 @@ impl Scene {
         };
         let dir = tempfile::tempdir().unwrap();
         let notifier = notifier(dir.path(), &write_to(dir.path()));
-        Self { board: Board::new(RunView::begin(&record(1, started)).unwrap()), dir, notifier }
+        Self { board: WatchedRun::new(RunView::begin(&record(1, started)).unwrap()), dir, notifier }
     }
 
     /// Another process goes on with the run.
@@ -57,7 +57,7 @@ impl Scene {
     /// Looks twice, and returns what the command was told since the last time.
     async fn calls(&mut self) -> Vec<Value> {
         for _ in 0..2 {
-            assert_eq!(self.notifier.look(&self.board, LATER), Vec::<String>::new());
+            assert_eq!(self.notifier.poll(&self.board, LATER), Vec::<String>::new());
         }
         assert_eq!(self.notifier.finish().await, Vec::<String>::new());
         let file = self.dir.path().join("calls");
@@ -95,7 +95,7 @@ fn gate(command: u32) -> Event {
 /// Catches: a gate, a parked run or an end that calls nobody, or calls twice.
 #[tokio::test]
 async fn each_event_calls_once() {
-    let mut scene = Scene::new();
+    let mut scene = Harness::new();
     assert!(scene.calls().await.is_empty());
 
     scene.happens(gate(0));
@@ -123,11 +123,11 @@ async fn each_event_calls_once() {
 /// Catches: a blocked drain that calls nobody, or calls again whenever its numbers change.
 #[tokio::test]
 async fn a_drain_that_hangs_calls_once() {
-    let mut scene = Scene::new();
+    let mut scene = Harness::new();
     scene.happens(wait(0));
-    let says = |scene: &mut Scene, severity, text: &str| {
+    let says = |scene: &mut Harness, severity, text: &str| {
         let since = Some(Timestamp::from_micros(0));
-        let finding = Finding { severity, text: text.to_owned(), since, look: None, remedy: None };
+        let finding = Finding { severity, text: text.to_owned(), since, poll: None, remedy: None };
         let details = Json::of(&WaitReport { findings: vec![finding], ..WaitReport::default() }).unwrap();
         let (run, command, at) = (RunId::from_bytes(RUN), CommandId(0), Timestamp::from_micros(0));
         scene.board.hear(&Progress { run, command, text: text.to_owned(), at, details: Some(details) });
@@ -146,10 +146,10 @@ async fn a_drain_that_hangs_calls_once() {
 
 #[tokio::test]
 async fn a_command_that_fails_is_only_reported() {
-    let mut scene = Scene::new();
+    let mut scene = Harness::new();
     scene.notifier = notifier(scene.dir.path(), "echo no such host >&2; exit 6");
     scene.happens(gate(0));
-    scene.notifier.look(&scene.board, LATER);
+    scene.notifier.poll(&scene.board, LATER);
     let lines = scene.notifier.finish().await;
     assert_eq!(lines, ["the notify command failed (exit status: 6): no such host; the run continues"]);
 }

@@ -5,7 +5,7 @@ use windlass_engine::RunId;
 
 /// Reads answers from the terminal beside the event loop. While a person thinks, a paused clock stands still.
 #[derive(Default)]
-pub(crate) struct Asker {
+pub(crate) struct GatePrompt {
     /// A read that is under way; it cannot be broken off, so the next question takes it over.
     reading: Option<JoinHandle<Option<String>>>,
     question: Option<(RunId, String)>,
@@ -13,7 +13,7 @@ pub(crate) struct Asker {
 
 /// What a person said.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Said {
+pub(crate) enum GateReply {
     /// The gate is approved, for a reason.
     Approve(Option<String>),
     /// The gate is rejected, for a reason.
@@ -24,7 +24,7 @@ pub(crate) enum Said {
     Unclear,
 }
 
-impl Asker {
+impl GatePrompt {
     /// The gate that a person is being asked about.
     pub(crate) fn question(&self) -> Option<&(RunId, String)> {
         self.question.as_ref()
@@ -42,12 +42,12 @@ impl Asker {
     }
 
     /// The next answer; waits indefinitely while no question is open.
-    pub(crate) async fn answer(&mut self) -> Said {
+    pub(crate) async fn answer(&mut self) -> GateReply {
         let (Some(reading), true) = (&mut self.reading, self.question.is_some()) else { return std::future::pending().await };
         let line = reading.await.ok().flatten();
         self.reading = None;
         // A terminal that has gone decides nothing.
-        line.map_or(Said::Later, |line| understand(&line))
+        line.map_or(GateReply::Later, |line| understand(&line))
     }
 }
 
@@ -60,14 +60,14 @@ fn read_line() -> Option<String> {
 }
 
 /// `y`, `n` or `l`, and perhaps a reason after it.
-fn understand(line: &str) -> Said {
+fn understand(line: &str) -> GateReply {
     let (word, reason) = line.trim().split_once(char::is_whitespace).unwrap_or((line.trim(), ""));
     let reason = Some(reason.trim()).filter(|reason| !reason.is_empty()).map(str::to_owned);
     match word.to_ascii_lowercase().as_str() {
-        "y" | "yes" => Said::Approve(reason),
-        "n" | "no" => Said::Reject(reason),
-        "l" | "later" | "q" => Said::Later,
-        _ => Said::Unclear,
+        "y" | "yes" => GateReply::Approve(reason),
+        "n" | "no" => GateReply::Reject(reason),
+        "l" | "later" | "q" => GateReply::Later,
+        _ => GateReply::Unclear,
     }
 }
 
@@ -77,12 +77,12 @@ mod tests {
 
     #[test]
     fn an_answer_is_a_letter_and_perhaps_a_reason() {
-        let check = |line: &str, expect: Said| assert_eq!(understand(line), expect, "{line:?}");
-        check("y\n", Said::Approve(None));
-        check("Yes  checked the graphs \n", Said::Approve(Some("checked the graphs".to_owned())));
-        check("n too late tonight", Said::Reject(Some("too late tonight".to_owned())));
-        check("l", Said::Later);
-        check("\n", Said::Unclear);
-        check("maybe", Said::Unclear);
+        let check = |line: &str, expect: GateReply| assert_eq!(understand(line), expect, "{line:?}");
+        check("y\n", GateReply::Approve(None));
+        check("Yes  checked the graphs \n", GateReply::Approve(Some("checked the graphs".to_owned())));
+        check("n too late tonight", GateReply::Reject(Some("too late tonight".to_owned())));
+        check("l", GateReply::Later);
+        check("\n", GateReply::Unclear);
+        check("maybe", GateReply::Unclear);
     }
 }

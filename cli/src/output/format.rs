@@ -10,12 +10,12 @@ use crate::output::printable::visible;
 pub(crate) use windlass_activities::parse::duration as parse_duration;
 
 /// Text that grows line by line.
-pub(crate) trait Lines {
+pub(crate) trait PushLine {
     /// Adds a line and its end.
     fn line(&mut self, line: impl AsRef<str>);
 }
 
-impl Lines for String {
+impl PushLine for String {
     fn line(&mut self, line: impl AsRef<str>) {
         self.push_str(&visible(line.as_ref()));
         self.push('\n');

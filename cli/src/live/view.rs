@@ -12,22 +12,22 @@ use windlass_engine::view::RunView;
 use windlass_engine::{Clock, CommandId, Progress, Record, RunId, Timestamp, Update};
 use windlass_runner::{ActiveWorker, Failure, JournalView, local_time};
 
-use crate::live::asker::Asker;
-use crate::live::board::Board;
-use crate::live::feed::{Feed, Teller, stop};
+use crate::live::board::WatchedRun;
+use crate::live::feed::{Feed, RequestSink, stop};
 use crate::live::frame;
 use crate::live::notify::Notifier;
 use crate::live::printed::Printed;
+use crate::live::prompt::GatePrompt;
 use crate::live::screen::Screen;
-use crate::live::signals::{Signals, Told};
+use crate::live::signals::{ProcessSignal, Signals};
+use crate::output::format;
 use crate::output::ui::Ui;
-use crate::output::words;
-use crate::render::cause::Outlook;
+use crate::render::cause::TimeRemaining;
 use crate::render::logbook::Logbook;
 
 /// Why the watching ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Ending {
+pub(crate) enum WatchEnd {
     /// The worker is done, or the watched run needs nothing more from it.
     Settled,
     /// A person broke it off.
@@ -44,19 +44,19 @@ const FRAME: Duration = Duration::from_millis(66);
 const PACE: Duration = Duration::from_secs(5);
 
 /// Where lines are printed, a run that needs a person says so again after this long.
-const CALLED_AGAIN: Duration = Duration::from_secs(3600);
+const REMINDER_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// A window is looked at this often, for durations that grow and a size that changed.
 const TICK: Duration = Duration::from_secs(1);
 
 /// The view of what is going on.
-pub(crate) struct Stage<'a> {
+pub(crate) struct LiveView<'a> {
     ui: &'a Ui,
-    books: Option<JournalView>,
+    journal: Option<JournalView>,
     clock: Arc<dyn Clock>,
     /// Only this run is of interest.
     focus: Option<RunId>,
-    boards: BTreeMap<RunId, Board>,
+    boards: BTreeMap<RunId, WatchedRun>,
     screen: Option<Screen>,
     logbooks: BTreeMap<RunId, Logbook>,
     printed: BTreeMap<(RunId, CommandId), Printed>,
@@ -64,7 +64,7 @@ pub(crate) struct Stage<'a> {
     called: BTreeMap<RunId, (String, Timestamp)>,
     /// What attempts reported before the watching began.
     earlier: Vec<Progress>,
-    asker: Asker,
+    prompt: GatePrompt,
     /// A person said no at the gate in question, for this reason, and is asked whether the run shall end.
     rejecting: Option<Rejection>,
     drawn_at: Option<Instant>,
@@ -78,12 +78,12 @@ pub(crate) struct Stage<'a> {
     notifier: Option<Notifier>,
 }
 
-impl<'a> Stage<'a> {
+impl<'a> LiveView<'a> {
     /// An empty stage. `dir` is the journal, to read what was missed.
     pub(crate) fn new(ui: &'a Ui, dir: &std::path::Path, clock: Arc<dyn Clock>, focus: Option<RunId>) -> Self {
         Self {
             ui,
-            books: JournalView::open(dir).ok(),
+            journal: JournalView::open(dir).ok(),
             clock,
             focus,
             boards: BTreeMap::new(),
@@ -92,7 +92,7 @@ impl<'a> Stage<'a> {
             printed: BTreeMap::new(),
             called: BTreeMap::new(),
             earlier: Vec::new(),
-            asker: Asker::default(),
+            prompt: GatePrompt::default(),
             rejecting: None,
             drawn_at: None,
             ticks: true,
@@ -112,9 +112,9 @@ impl<'a> Stage<'a> {
     fn notify(&mut self) {
         let Some(notifier) = &mut self.notifier else { return };
         let now = self.clock.now();
-        let lines: Vec<String> = self.boards.values().flat_map(|board| notifier.look(board, now)).collect();
+        let lines: Vec<String> = self.boards.values().flat_map(|board| notifier.poll(board, now)).collect();
         for line in lines {
-            self.say(&line);
+            self.print(&line);
         }
     }
 
@@ -122,7 +122,7 @@ impl<'a> Stage<'a> {
     pub(crate) async fn notified(&mut self) {
         if let Some(notifier) = &mut self.notifier {
             for line in notifier.finish().await {
-                self.ui.talk(&line);
+                self.ui.info(&line);
             }
         }
     }
@@ -136,7 +136,7 @@ impl<'a> Stage<'a> {
 
     /// Time jumps from news to news: nothing to redraw in between, and a log of months would pass in seconds.
     #[must_use]
-    pub(crate) fn jumping(mut self) -> Self {
+    pub(crate) fn virtual_time(mut self) -> Self {
         self.ticks = false;
         self.paced_at = (!self.ui.verbose()).then(Instant::now);
         self
@@ -153,12 +153,12 @@ impl<'a> Stage<'a> {
         for board in self.boards.values() {
             let situation = board.at(now);
             let done = now.since(board.view.state.started_at);
-            let left = match situation.outlook() {
-                Outlook::Left(left) => format!(", about {} to go", words::duration(left)),
-                Outlook::Unknown | Outlook::Overdue(_) => String::new(),
+            let left = match situation.time_remaining() {
+                TimeRemaining::Left(left) => format!(", about {} to go", format::duration(left)),
+                TimeRemaining::Unknown | TimeRemaining::Overdue(_) => String::new(),
             };
             let step = situation.steps().first().map(|step| format!(": {}", step.summary)).unwrap_or_default();
-            self.ui.talk(&format!("{} simulated{left}{step}", words::duration(done)));
+            self.ui.info(&format!("{} simulated{left}{step}", format::duration(done)));
         }
     }
 
@@ -166,13 +166,13 @@ impl<'a> Stage<'a> {
     pub(crate) async fn watch(
         &mut self,
         mut feed: Feed,
-        teller: &Teller,
+        sink: &RequestSink,
         mut worker: Option<&mut ActiveWorker>,
-    ) -> Result<Ending, Failure> {
+    ) -> Result<WatchEnd, Failure> {
         let mut signals = Signals::new()?;
         let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut ending = Ending::Settled;
+        let mut ending = WatchEnd::Settled;
         let remote = worker.is_none();
         self.quiet = true;
         self.catch_up();
@@ -189,35 +189,35 @@ impl<'a> Stage<'a> {
                 break;
             }
             tokio::select! {
-                heard = feed.next() => {
-                    let Some(heard) = heard else {
+                event = feed.next() => {
+                    let Some(event) = event else {
                         self.catch_up();
                         break;
                     };
-                    self.hear(heard);
+                    self.on_event(event);
                 }
                 () = stopped(worker.as_deref_mut()) => {
                     self.drain(&mut feed);
                     self.finish();
                     return Ok(ending);
                 }
-                said = self.asker.answer() => {
-                    if self.answered(said, teller).await? {
-                        ending = Ending::Interrupted;
-                        if stop(teller) { break }
+                reply = self.prompt.answer() => {
+                    if self.answered(reply, sink).await? {
+                        ending = WatchEnd::Interrupted;
+                        if stop(sink) { break }
                     }
                 }
-                told = signals.next() => match told {
-                    Told::Continue => self.continued(),
-                    Told::Stop => {
+                signal = signals.next() => match signal {
+                    ProcessSignal::Continue => self.continued(),
+                    ProcessSignal::Stop => {
                         self.interrupted(ending, remote);
-                        ending = Ending::Interrupted;
-                        if stop(teller) { break }
+                        ending = WatchEnd::Interrupted;
+                        if stop(sink) { break }
                     }
                 },
                 _ = ticks.tick(), if self.ticks => {
                     self.drawn_at = None;
-                    self.call_person();
+                    self.flag_needed_input();
                 }
             }
         }
@@ -231,29 +231,29 @@ impl<'a> Stage<'a> {
     }
 
     /// Prints a line that stays, above what is drawn.
-    pub(crate) fn say(&mut self, line: &str) {
+    pub(crate) fn print(&mut self, line: &str) {
         if let Some(screen) = &mut self.screen {
             screen.clear();
         }
         self.drawn_at = None;
-        self.ui.talk(line);
+        self.ui.info(line);
     }
 
     /// Reads what happened before, or what was missed, from the journal.
     fn catch_up(&mut self) {
-        let Some(books) = &self.books else { return };
+        let Some(journal) = &self.journal else { return };
         let runs: Vec<RunId> = match self.focus {
             Some(run) => vec![run],
-            None => books.runs().runs.iter().filter(|run| run.ended.is_none()).map(|run| run.run).collect(),
+            None => journal.runs().runs.iter().filter(|run| run.ended.is_none()).map(|run| run.run).collect(),
         };
-        let records: Vec<Record> = runs.into_iter().flat_map(|run| books.records_of(run).map_while(Result::ok)).collect();
+        let records: Vec<Record> = runs.into_iter().flat_map(|run| journal.records_of(run).map_while(Result::ok)).collect();
         for record in records {
             self.record(&record);
         }
     }
 
-    fn hear(&mut self, heard: Heard) {
-        match heard {
+    fn on_event(&mut self, event: Heard) {
+        match event {
             Heard::Update(Update::Recorded(record)) => self.record(&record),
             Heard::Update(Update::Progress(progress)) => self.progress(&progress),
             Heard::Update(Update::Status { run, text }) => {
@@ -273,7 +273,7 @@ impl<'a> Stage<'a> {
             Some(board) => board.apply(record),
             None => match RunView::begin(record) {
                 Some(view) => {
-                    self.boards.insert(record.run, Board::new(view));
+                    self.boards.insert(record.run, WatchedRun::new(view));
                     true
                 }
                 None => false,
@@ -283,14 +283,14 @@ impl<'a> Stage<'a> {
             let logbook = self.logbooks.entry(record.run).or_insert_with(Logbook::plain);
             let lines = logbook.lines(record);
             for line in lines.lines().filter(|_| !self.quiet) {
-                self.ui.talk(line);
+                self.ui.info(line);
             }
         }
     }
 
     fn progress(&mut self, progress: &Progress) {
         let Some(board) = self.boards.get_mut(&progress.run) else { return };
-        board.hear(progress);
+        board.on_progress(progress);
         if !self.prints_log() {
             return;
         }
@@ -298,7 +298,7 @@ impl<'a> Stage<'a> {
         let new = Printed::new(progress, now);
         if self.printed.get(&key).is_none_or(|known| new.is_news_after(known)) {
             for line in &new.lines {
-                self.ui.talk(&format!("{}              … {line}", local_time::clock(now)));
+                self.ui.info(&format!("{}              … {line}", local_time::clock(now)));
             }
             self.printed.insert(key, new);
         }
@@ -309,17 +309,17 @@ impl<'a> Stage<'a> {
     }
 
     /// Notices when a run begins to need a person. A frame shows it; where lines are printed, it is said now and every hour.
-    fn call_person(&mut self) {
+    fn flag_needed_input(&mut self) {
         let now = self.clock.now();
         for (run, board) in &self.boards {
             let Some(why) = board.needs_person(now) else {
                 self.called.remove(run);
                 continue;
             };
-            let is_known = self.called.get(run).is_some_and(|(known, at)| *known == why && now.since(*at) < CALLED_AGAIN);
+            let is_known = self.called.get(run).is_some_and(|(known, at)| *known == why && now.since(*at) < REMINDER_INTERVAL);
             if !is_known {
                 if self.screen.is_none() {
-                    self.ui.talk(&format!("{}              needs a person: {why}", local_time::clock(now)));
+                    self.ui.info(&format!("{}              needs a person: {why}", local_time::clock(now)));
                 }
                 self.called.insert(*run, (why, now));
             }
@@ -329,7 +329,7 @@ impl<'a> Stage<'a> {
     fn draw(&mut self) {
         let fresh = self.drawn_at.is_some_and(|at| at.elapsed() < FRAME);
         let Some(screen) = &mut self.screen else { return };
-        if fresh || self.asker.question().is_some() {
+        if fresh || self.prompt.question().is_some() {
             return;
         }
         let now = self.clock.now();
@@ -352,16 +352,16 @@ impl<'a> Stage<'a> {
             screen.leave();
         }
         self.drawn_at = None;
-        self.put_question();
+        self.show_question();
     }
 
-    fn interrupted(&mut self, ending: Ending, remote: bool) {
-        if ending == Ending::Interrupted {
+    fn interrupted(&mut self, ending: WatchEnd, remote: bool) {
+        if ending == WatchEnd::Interrupted {
             self.finish();
             std::process::exit(130);
         }
         self.withdraw();
-        self.say(if remote {
+        self.print(if remote {
             "No longer watching. The run continues in its worker."
         } else {
             "Stopping; a write in progress is finished first. Press Ctrl-C again to quit now."
@@ -370,7 +370,7 @@ impl<'a> Stage<'a> {
 
     /// Whether the run of interest needs nothing more from a worker.
     fn settled(&self) -> bool {
-        let settled = |board: &Board| {
+        let settled = |board: &WatchedRun| {
             let state = &board.view.state;
             state.ended.is_some() || state.stands_still() || (state.waits_for_people() && !self.ui.asks)
         };
@@ -380,7 +380,7 @@ impl<'a> Stage<'a> {
     fn drain(&mut self, feed: &mut Feed) {
         if let Feed::Local(updates) = feed {
             while let Ok(update) = updates.try_recv() {
-                self.hear(Heard::Update(update));
+                self.on_event(Heard::Update(update));
             }
         }
         // What was recorded while winding down was told to nobody.

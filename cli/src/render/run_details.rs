@@ -7,7 +7,7 @@ use windlass_runner::ReplicaStatus;
 use windlass_workflows::PlannedStep;
 
 /// Everything that a status is drawn from.
-pub(crate) struct Standing<'a> {
+pub(crate) struct RunDetails<'a> {
     pub(crate) view: &'a RunView,
     pub(crate) worker: Option<&'a LockOwner>,
     /// What the attempts in flight last said.
@@ -17,6 +17,6 @@ pub(crate) struct Standing<'a> {
     /// What this binary knows of activities.
     pub(crate) registry: &'a Registry,
     /// The second place for the records, if there is one.
-    pub(crate) mirror: Option<&'a ReplicaStatus>,
+    pub(crate) replica: Option<&'a ReplicaStatus>,
     pub(crate) now: Timestamp,
 }

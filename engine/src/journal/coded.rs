@@ -1,4 +1,4 @@
-//! A journal that passes values and free text through a codec. What stays clear: docs/journal.md, "Codec".
+//! A journal that passes values and free text through a codec. What stays clear: docs/journal-maintenance.md, "Codec".
 
 mod encryption;
 mod fields;

@@ -1,4 +1,4 @@
-//! Gives a damaged journal its good part back and keeps the rest, on demand only: docs/journal.md, "Repair".
+//! Gives a damaged journal its good part back and keeps the rest, on demand only: docs/journal-maintenance.md, "Repair".
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

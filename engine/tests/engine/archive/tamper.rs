@@ -128,7 +128,7 @@ fn two_exports_do_not_splice() {
     check(&[&one[..7], &strange[7..]].concat(), "the end of another history", "the trailer was changed");
 }
 
-/// Links and signs lines anew, as docs/journal.md says how, for somebody who has that key.
+/// Links and signs lines anew, as docs/journal-copies.md says how, for somebody who has that key.
 fn relinked(bodies: &[String], seed: u8) -> String {
     let mut link = [0; 32];
     let mut text = String::new();

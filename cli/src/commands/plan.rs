@@ -44,7 +44,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     // What is wrong with the command line is not because of an open run.
     args.workflow.input()?;
     let explained = |failure| match &open {
-        Some(open) => open.explains(failure),
+        Some(open) => open.with_next_step(failure),
         None => failure,
     };
     let reading = ReadProgress::of(planner.cluster(), &app.ui);

@@ -25,7 +25,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let mut report = planner.preflight(args.workflow.input()?).await?;
     drop(reading);
     if let Some(open) = &open {
-        open.explains_checks(&mut report);
+        open.annotate_checks(&mut report);
     }
     match app.ui.format {
         Format::Table => app.ui.data(&render::preflight::text(&report, app.ui.out_width(), app.ui.verbose()))?,

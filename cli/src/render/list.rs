@@ -12,7 +12,7 @@ use crate::render::columns::columns;
 
 /// A run for programs; a public contract.
 #[derive(Serialize)]
-pub(crate) struct RunSummary {
+pub(crate) struct ListedRun {
     run: String,
     workflow: String,
     state: RunStatus,
@@ -21,7 +21,7 @@ pub(crate) struct RunSummary {
     step: Option<String>,
 }
 
-impl RunSummary {
+impl ListedRun {
     /// Sums a run up.
     pub(crate) fn of(run: &OpenRun) -> Self {
         Self {
@@ -39,7 +39,7 @@ impl RunSummary {
 #[derive(Serialize)]
 pub(crate) struct Item {
     #[serde(flatten)]
-    row: RunSummary,
+    row: ListedRun,
     /// Whether it should be under way and no worker drives it.
     interrupted: bool,
 }
@@ -47,7 +47,7 @@ pub(crate) struct Item {
 impl Item {
     /// Sums a run up, beside the worker that the journal has.
     pub(crate) fn of(run: &OpenRun, worker: Option<&LockOwner>) -> Self {
-        Self { row: RunSummary::of(run), interrupted: is_interrupted(run, worker) }
+        Self { row: ListedRun::of(run), interrupted: is_interrupted(run, worker) }
     }
 }
 

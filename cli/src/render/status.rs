@@ -12,7 +12,7 @@ use crate::output::format::{self, PushLine as _};
 use crate::output::printable::{Printable, quoted};
 use crate::output::ui::Ui;
 use crate::render::cause::{Situation, TimeRemaining, rough};
-use crate::render::list::{RunSummary, ago};
+use crate::render::list::{ListedRun, ago};
 use crate::render::result::{follow_up, result};
 use crate::render::run_details::RunDetails;
 use crate::render::schedule::RunSchedule;
@@ -26,7 +26,7 @@ const HEAD: usize = 13;
 #[derive(Serialize)]
 pub(crate) struct Object {
     #[serde(flatten)]
-    row: RunSummary,
+    row: ListedRun,
     ended_at: Option<String>,
     steps_done: usize,
     worker: Option<LockOwnerObject>,
@@ -61,7 +61,7 @@ impl RunDetails<'_> {
         let schedule = RunSchedule::of(view);
         let held = |(key, change): (&String, &windlass_engine::HeldChange)| json!({"key": key, "text": change.text, "prior": change.prior.to_value(), "since": format::rfc3339(change.since)});
         Object {
-            row: RunSummary::of(&view.state),
+            row: ListedRun::of(&view.state),
             ended_at: view.ended_at.map(format::rfc3339),
             steps_done: view.steps_done(),
             worker: self.worker.filter(|_| !view.status().is_end()).map(|owner| LockOwnerObject {

@@ -154,7 +154,7 @@ impl WorkflowInput {
     }
 
     /// Takes over what the cluster tells about itself, where the person said nothing.
-    pub(crate) fn settle(&mut self, now: Timestamp, estimates: Estimates, layered: Option<Vec<String>>) {
+    pub(crate) fn fill_defaults(&mut self, now: Timestamp, estimates: Estimates, layered: Option<Vec<String>>) {
         let Some(terms) = self.terms_mut() else { return };
         terms.deadlines = true;
         terms.credentials.get_or_insert_default();
@@ -167,7 +167,7 @@ impl WorkflowInput {
     }
 
     /// Continues with the pools that earlier runs left paused.
-    pub(crate) fn take_over(&mut self, left_paused: &[PoolName]) {
+    pub(crate) fn inherit_paused_pools(&mut self, left_paused: &[PoolName]) {
         if let Some(terms) = self.terms_mut() {
             terms.left_paused = left_paused.to_vec();
         }

@@ -28,7 +28,7 @@ pub struct BlockingRun {
 }
 
 /// The checks that fail because a run is at work.
-const CAUSED: [&str; 9] =
+const CHECKS_AFFECTED_BY_RUN: [&str; 9] =
     ["acknowledgements", "cordons", "health-checks", "leftovers", "nodes", "operators", "pools", "upgradeable", "version"];
 
 impl Runner {
@@ -113,7 +113,7 @@ impl BlockingRun {
     }
 
     /// What fails while the run is open mostly fails because of it, so the way on is the run's, not that of the check.
-    pub fn explains(&self, failure: Failure) -> Failure {
+    pub fn with_next_step(&self, failure: Failure) -> Failure {
         Failure { next: self.next.clone(), ..failure }
     }
 
@@ -123,8 +123,9 @@ impl BlockingRun {
     }
 
     /// The same for the checks of a preflight: a pool that the run has paused must not be unpaused by hand.
-    pub fn explains_checks(&self, report: &mut PreflightReport) {
-        let is_of_run = |check: &&mut Check| check.verdict == CheckVerdict::Block && CAUSED.contains(&check.id.as_str());
+    pub fn annotate_checks(&self, report: &mut PreflightReport) {
+        let is_of_run =
+            |check: &&mut Check| check.verdict == CheckVerdict::Block && CHECKS_AFFECTED_BY_RUN.contains(&check.id.as_str());
         for check in report.checks.iter_mut().filter(is_of_run) {
             check.remedy = Some(format!("run {:#} is open, and may be the cause: {}", self.run, self.next));
         }

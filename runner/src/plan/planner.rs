@@ -69,8 +69,8 @@ impl Planner {
             let estimates = survey.read(ReadEstimates {}).await?;
             let inventory = survey.read(ReadInventory {}).await?;
             let layered = detect_layered.then(|| inventory.layered.clone());
-            input.settle(clock.now(), estimates, layered);
-            input.take_over(cluster.left_paused());
+            input.fill_defaults(clock.now(), estimates, layered);
+            input.inherit_paused_pools(cluster.left_paused());
             Box::pin(plan_for(input, &inventory, cluster, clock)).await
         })
     }

@@ -29,8 +29,8 @@ impl Planner {
             refuse_bad_upstream(&input)?;
             let survey = Survey { cluster, clock };
             let estimates = survey.read(ReadEstimates {}).await?;
-            input.settle(clock.now(), estimates.clone(), None);
-            input.take_over(cluster.left_paused());
+            input.fill_defaults(clock.now(), estimates.clone(), None);
+            input.inherit_paused_pools(cluster.left_paused());
             match &input {
                 // Judged before the way is looked up: what keeps the update service away is a finding, too.
                 WorkflowInput::Eus(eus) => survey.read(eus.terms.preflight(eus.target, eus.pause_days, clock.now())).await,

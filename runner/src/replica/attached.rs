@@ -23,7 +23,7 @@ const SAVED_EVERY: Duration = Duration::from_secs(1);
 /// A mirror that follows the journal of this process.
 pub(crate) struct AttachedReplica {
     dir: PathBuf,
-    remembered: SavedReplica,
+    saved: SavedReplica,
     watch: MirrorWatch,
     following: tokio::task::JoinHandle<()>,
     saving: tokio::task::JoinHandle<()>,
@@ -47,38 +47,38 @@ pub(crate) async fn attach(
 ) -> Result<Option<AttachedReplica>, Failure> {
     let id = journal.id().to_string();
     let setup = ReplicaSetup { dir, id: &id, cluster, clock };
-    let Some(remembered) = setup.configure(options).await? else { return Ok(None) };
-    let target = setup.open(&remembered.target);
-    let selection = match &remembered.cluster {
+    let Some(saved) = setup.configure(options).await? else { return Ok(None) };
+    let target = setup.open(&saved.target);
+    let selection = match &saved.cluster {
         Some(cluster) => Selection::OfCluster(cluster.clone()),
         None => Selection::All,
     };
-    let follower = Follower::new(journal.tail(), target, selection, &remembered.state, clock.clone());
-    let follower = follower.required(remembered.required);
+    let follower = Follower::new(journal.tail(), target, selection, &saved.state, clock.clone());
+    let follower = follower.required(saved.required);
     let watch = follower.watch();
     let following = tokio::spawn(follower.run());
-    let saving = tokio::spawn(keep_saving(dir.to_owned(), remembered.clone(), watch.clone(), clock.clone()));
-    let replica = AttachedReplica { dir: dir.to_owned(), remembered, watch, following, saving, clock: clock.clone() };
+    let saving = tokio::spawn(keep_saving(dir.to_owned(), saved.clone(), watch.clone(), clock.clone()));
+    let replica = AttachedReplica { dir: dir.to_owned(), saved, watch, following, saving, clock: clock.clone() };
     replica.await_attached(runner, options).await?;
     Ok(Some(replica))
 }
 
 /// Writes down how the mirror stands, for whoever asks without a worker.
-async fn keep_saving(dir: PathBuf, remembered: SavedReplica, mut watch: MirrorWatch, clock: Arc<dyn Clock>) {
+async fn keep_saving(dir: PathBuf, saved: SavedReplica, mut watch: MirrorWatch, clock: Arc<dyn Clock>) {
     while watch.changed().await {
-        save_state(&dir, &remembered, &watch).await;
+        save_state(&dir, &saved, &watch).await;
         sleep_real_time(&clock, SAVED_EVERY).await;
     }
-    save_state(&dir, &remembered, &watch).await;
+    save_state(&dir, &saved, &watch).await;
 }
 
-async fn save_state(dir: &Path, remembered: &SavedReplica, watch: &MirrorWatch) {
-    let vouches = remembered.required || (remembered.vouches && !watch.is_attached());
-    let now = SavedReplica { state: watch.state(), vouches, ..remembered.clone() };
+async fn save_state(dir: &Path, saved: &SavedReplica, watch: &MirrorWatch) {
+    let vouches = saved.required || (saved.vouches && !watch.is_attached());
+    let now = SavedReplica { state: watch.state(), vouches, ..saved.clone() };
     let dir = dir.to_owned();
-    let saved = tokio::task::spawn_blocking(move || now.save(&dir)).await;
+    let written = tokio::task::spawn_blocking(move || now.save(&dir)).await;
     // What is written here is only shown; the mirror itself is asked before anything rests on it.
-    if let Ok(Err(error)) = saved {
+    if let Ok(Err(error)) = written {
         tracing::warn!(%error, "could not save the state of the mirror");
     }
 }
@@ -86,7 +86,7 @@ async fn save_state(dir: &Path, remembered: &SavedReplica, watch: &MirrorWatch) 
 impl AttachedReplica {
     /// What a worker must wait for.
     pub(crate) fn barrier(&self) -> Option<Barrier> {
-        let demand = match (self.remembered.required, self.remembered.vouches) {
+        let demand = match (self.saved.required, self.saved.vouches) {
             (true, _) => Demand::Holds,
             (false, true) => Demand::KnowsItIsNotRequired,
             (false, false) => return None,
@@ -105,7 +105,7 @@ impl AttachedReplica {
         if self.watch.is_attached() {
             return Ok(());
         }
-        let (state, target) = (self.watch.state(), &self.remembered.target);
+        let (state, target) = (self.watch.state(), &self.saved.target);
         let why = state.error.unwrap_or_else(|| "it does not answer".to_owned());
         let message = format!("mirror {target}: {why}");
         if state.refused {
@@ -119,7 +119,7 @@ impl AttachedReplica {
             let next = format!("make {target} available, or use another mirror with --mirror");
             return Err(Failure::with_advice(FailureClass::Failed, &message, &next));
         }
-        runner.report(RunnerEvent::ReplicaUnavailable { replica: target, cause: &why, required: self.remembered.required });
+        runner.report(RunnerEvent::ReplicaUnavailable { replica: target, cause: &why, required: self.saved.required });
         Ok(())
     }
 
@@ -130,15 +130,15 @@ impl AttachedReplica {
 
     /// Lets the mirror have what was recorded last, within reason; the journal is closed.
     pub(crate) async fn finish(self, runner: &Runner) {
-        let Self { dir, remembered, watch, mut following, saving, clock } = self;
+        let Self { dir, saved, watch, mut following, saving, clock } = self;
         tokio::select! {
             _ = &mut following => {}
             () = sleep_real_time(&clock, RESPONSE_TIMEOUT) => {
-                runner.report(RunnerEvent::ReplicaIncomplete { replica: &remembered.target });
+                runner.report(RunnerEvent::ReplicaIncomplete { replica: &saved.target });
             }
         }
         following.abort();
         saving.abort();
-        save_state(&dir, &remembered, &watch).await;
+        save_state(&dir, &saved, &watch).await;
     }
 }

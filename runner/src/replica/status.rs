@@ -22,10 +22,10 @@ pub struct ReplicaStatus {
 impl ReplicaStatus {
     /// Compares what the mirror was last seen to have with what the journal has, as far as it is of the mirror's concern.
     pub fn read(journal: &JournalView, run_of: Option<&str>) -> Result<Option<Self>, Failure> {
-        let Some(remembered) = SavedReplica::current(&journal.dir)? else { return Ok(None) };
-        let state = remembered.last_known(run_of).state;
-        let (behind, since) = journal.records_after(state.held_to, run_of.filter(|_| remembered.target == IN_CLUSTER));
-        let SavedReplica { target, required, .. } = remembered;
+        let Some(saved) = SavedReplica::current(&journal.dir)? else { return Ok(None) };
+        let state = saved.last_known(run_of).state;
+        let (behind, since) = journal.records_after(state.held_to, run_of.filter(|_| saved.target == IN_CLUSTER));
+        let SavedReplica { target, required, .. } = saved;
         Ok(Some(Self { target, required, state, behind, since }))
     }
 }

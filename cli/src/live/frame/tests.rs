@@ -122,7 +122,7 @@ fn blocked_drain(nodes: usize, since: i64) -> WaitReport {
 fn report(board: &mut WatchedRun, command: u32, text: &str, at: i64, details: Option<&WaitReport>) {
     let details = details.map(|details| Json::of(details).expect("it is JSON"));
     let run = board.view.state.run;
-    board.hear(&Progress { run, command: CommandId(command), text: text.to_owned(), at: seconds(at), details });
+    board.on_progress(&Progress { run, command: CommandId(command), text: text.to_owned(), at: seconds(at), details });
 }
 
 /// Lines with what stands at their right end.

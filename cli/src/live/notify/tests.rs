@@ -127,10 +127,10 @@ async fn a_drain_that_hangs_calls_once() {
     scene.happens(wait(0));
     let says = |scene: &mut Harness, severity, text: &str| {
         let since = Some(Timestamp::from_micros(0));
-        let finding = Finding { severity, text: text.to_owned(), since, poll: None, remedy: None };
+        let finding = Finding { severity, text: text.to_owned(), since, look: None, remedy: None };
         let details = Json::of(&WaitReport { findings: vec![finding], ..WaitReport::default() }).unwrap();
         let (run, command, at) = (RunId::from_bytes(RUN), CommandId(0), Timestamp::from_micros(0));
-        scene.board.hear(&Progress { run, command, text: text.to_owned(), at, details: Some(details) });
+        scene.board.on_progress(&Progress { run, command, text: text.to_owned(), at, details: Some(details) });
     };
     says(&mut scene, Severity::Waiting, "node worker-1 drains");
     assert!(scene.calls().await.is_empty());

@@ -4,6 +4,7 @@
 //! [`drain`] and [`windows`]. They reach a cluster through [`windlass_cluster::Cluster`] only.
 //! [`condition`] holds the pure functions that [`wait_for`] evaluates.
 
+pub mod card;
 pub mod condition;
 pub mod drain;
 pub mod kuryr;
@@ -12,7 +13,7 @@ pub mod ovn;
 pub mod parse;
 pub mod preflight;
 pub mod rbac;
-mod register;
+mod spread;
 #[cfg(test)]
 mod testing;
 mod text;
@@ -20,5 +21,4 @@ pub mod update;
 mod wait;
 pub mod windows;
 
-pub use register::register;
 pub use wait::{OUTAGE_BUDGET, Seen, Wait, wait_for};

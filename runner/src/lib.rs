@@ -46,7 +46,6 @@ mod reconnect;
 mod replica;
 mod request;
 mod resume;
-pub mod roles;
 mod runner;
 mod session;
 mod start;

@@ -196,7 +196,10 @@ impl Stage {
     pub fn creation(&self, input: &Value, approvals: &[String]) -> anyhow::Result<Request> {
         Ok(self.request(What::Start {
             workflow: self.workflow.to_owned(),
-            revision: windlass_workflows::CATALOGUE.iter().find(|known| known.0 == self.workflow).map_or(1, |known| known.1),
+            revision: windlass_workflows::CATALOGUE
+                .iter()
+                .find(|known| known.name == self.workflow)
+                .map_or(1, |known| known.revision),
             build: "test".to_owned(),
             input: Json::of(input)?,
             cluster: None,

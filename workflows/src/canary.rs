@@ -14,9 +14,31 @@ use windlass_activities::update::health::ProbeHealth;
 use windlass_cluster::NodeName;
 use windlass_engine::{Gate, WorkflowContext, WorkflowError, WorkflowResult};
 
+use crate::declaration::{Activities, Declaration, Purpose, RoleScope, cards};
 use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::TemporaryChanges;
+
+pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Optional(
+    Purpose::Canary,
+    cards![
+        AdoptWave,
+        AwaitWaveDissolved,
+        AwaitWaveFormed,
+        AwaitWaveHealthy,
+        AwaitWaveRendered,
+        ChooseWaves,
+        CordonNode,
+        CreateWavePool,
+        DeleteWavePool,
+        DrainNode,
+        LabelWave,
+        ProbeHealth,
+        ReadWave,
+        UncordonNode,
+        UnlabelWave
+    ],
+)];
 
 /// A trial of canary waves without an update.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -31,6 +53,15 @@ pub struct DrillReport {
     /// The waves that were formed, watched and dissolved.
     pub waves: Vec<Wave>,
 }
+
+pub(crate) const CANARY_DRILL: Declaration = Declaration {
+    name: "canary-drill",
+    revision: 1,
+    summary: "form, watch and dissolve canary waves without an update",
+    activities: &[ACTIVITIES],
+    scope: RoleScope::Cluster,
+    register: |declaration, registry| declaration.bind(registry, canary_drill),
+};
 
 /// Forms the waves, watches each, and gives their nodes back; nothing reboots.
 pub async fn canary_drill(ctx: WorkflowContext, input: CanaryDrill) -> WorkflowResult<DrillReport> {

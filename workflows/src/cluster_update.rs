@@ -9,6 +9,8 @@ use windlass_cluster::shell::quote;
 use windlass_cluster::{Channel, PoolName};
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
+use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::temporary_changes::HEALTH_CHECK_ACTIVITIES;
 use crate::terms::Terms;
 use crate::update::{Update, carry_out};
 
@@ -42,6 +44,21 @@ pub struct ClusterReport {
     /// What the last look at the cluster showed, one line each.
     pub evidence: Vec<String>,
 }
+
+pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
+    name: "cluster-update",
+    revision: 1,
+    summary: "update to another patch release, or to the next minor release",
+    activities: &[
+        crate::update::ACTIVITIES,
+        crate::canary::ACTIVITIES,
+        crate::credentials::ACTIVITIES,
+        HEALTH_CHECK_ACTIVITIES,
+        &[Activities::Always(cards![ResolveTarget])],
+    ],
+    scope: RoleScope::Cluster,
+    register: |declaration, registry| declaration.bind(registry, cluster_update),
+};
 
 /// Updates the cluster to one release.
 pub async fn cluster_update(ctx: WorkflowContext, input: ClusterUpdate) -> WorkflowResult<ClusterReport> {

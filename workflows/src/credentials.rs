@@ -11,8 +11,18 @@ use windlass_activities::update::release::Release;
 use windlass_cluster::shell::{join, quote};
 use windlass_engine::{Gate, WorkflowContext, WorkflowResult};
 
+use crate::declaration::{Activities, cards};
 use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
+
+pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards![
+    AwaitCredentialsUpgradeable,
+    CheckCredentialFiles,
+    ExtractRequests,
+    ReadCredentials,
+    RunCcoctl,
+    SetUpgradeableTo
+])];
 
 /// Prepares the credentials for a hop: nothing where the cluster makes them itself or was prepared already; else what the commands
 /// can do is done, a person is asked for the rest, and the cluster is told.

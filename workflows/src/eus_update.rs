@@ -8,6 +8,8 @@ use windlass_activities::update::release::{Hop, Minor, Release, ResolvePath, Upd
 use windlass_cluster::{Channel, PoolName};
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
+use crate::declaration::{Activities, Declaration, RoleScope, cards};
+use crate::temporary_changes::HEALTH_CHECK_ACTIVITIES;
 use crate::terms::Terms;
 use crate::update::{Update, carry_out};
 
@@ -40,6 +42,21 @@ pub struct EusReport {
     /// What the last look at the cluster showed, one line each.
     pub evidence: Vec<String>,
 }
+
+pub(crate) const EUS_UPDATE: Declaration = Declaration {
+    name: "eus-update",
+    revision: 2,
+    summary: "update from one EUS release to the next, rebooting each worker once",
+    activities: &[
+        crate::update::ACTIVITIES,
+        crate::canary::ACTIVITIES,
+        crate::credentials::ACTIVITIES,
+        HEALTH_CHECK_ACTIVITIES,
+        &[Activities::Always(cards![ResolvePath])],
+    ],
+    scope: RoleScope::Cluster,
+    register: |declaration, registry| declaration.bind(registry, eus_update),
+};
 
 /// Goes from one EUS release to the next.
 pub async fn eus_update(ctx: WorkflowContext, input: EusUpdate) -> WorkflowResult<EusReport> {

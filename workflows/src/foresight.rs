@@ -1,26 +1,27 @@
 //! The plan of a run: its own workflow, led along what the cluster shows now and what its steps are taken to bring about.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use windlass_activities::card::{Card, PlanState, PlannedResult, Spread};
 use windlass_activities::kuryr::KuryrInventory;
-use windlass_activities::network::check::MigrationReport;
-use windlass_activities::network::infer::Inferred;
-use windlass_activities::network::live::AwaitLivePhase;
-use windlass_activities::network::reboot::{AwaitReboots, Logins, ReadServers};
-use windlass_activities::network::tunnels::TunnelsSeen;
-use windlass_activities::ovn::check::CentralReport;
-use windlass_activities::preflight::PreflightReport;
-use windlass_activities::update::admin_ack::{Gate, Gates};
-use windlass_activities::update::canary::{ReadWave, WaveState, Waves};
-use windlass_activities::update::estimate::{Estimates, Spread};
-use windlass_activities::update::pool::{AwaitPool, PoolState};
-use windlass_activities::update::release::{Release, ResolveHop};
-use windlass_cluster::Cluster;
+use windlass_activities::kuryr::capture::CaptureKuryr;
+use windlass_activities::network::check::{CheckMigration, MigrationReport};
+use windlass_activities::network::infer::{InferStep, Inferred};
+use windlass_activities::ovn::check::{CentralReport, CheckCentral};
+use windlass_activities::preflight::{Preflight, PreflightReport};
+use windlass_activities::update::canary::{ChooseWaves, Waves};
+use windlass_activities::update::control_plane::AwaitControlPlane;
+use windlass_activities::update::estimate::Estimates;
+use windlass_activities::update::pool::{ListPools, PoolState};
+use windlass_activities::windows::FindWindow;
+use windlass_cluster::{Cluster, PoolName};
 use windlass_engine::foresee::{Answer, Asked, Deed, Foresight, Oracle, Unforeseeable, foresee};
-use windlass_engine::{ActivityError, Clock, FailureKind, Json, Registry, Timestamp};
+use windlass_engine::{Activity, ActivityError, Clock, FailureKind, Json, Registry, Timestamp};
 
-use crate::ways::{migration_of, rollout};
+use crate::catalogue;
+use crate::ways::migration_of;
 
 /// A run as it would go, with what was found out on the way.
 pub struct Draft {
@@ -43,60 +44,6 @@ pub struct Draft {
 /// Why there is no plan.
 pub type NoDraft = Unforeseeable<ActivityError>;
 
-/// Three good samples, half a minute apart; or operators that take their time.
-const SETTLE: Spread = Spread { p50_seconds: 60, p90_seconds: 20 * 60 };
-
-/// A pool that renders, or nodes that change pools without a reboot.
-pub(crate) const MOVE: Spread = Spread { p50_seconds: 60, p90_seconds: 10 * 60 };
-
-/// A pod that is started again, or a database that agrees.
-const POD: Spread = Spread { p50_seconds: 20, p90_seconds: 2 * 60 };
-
-/// A few pods that are started again, one after the other.
-const ROLLOUT: Spread = Spread { p50_seconds: 2 * 60, p90_seconds: 6 * 60 };
-
-/// A copy of a few megabytes, or a short-lived pod on a node.
-const COPY: Spread = Spread { p50_seconds: 10, p90_seconds: 60 };
-
-/// All nodes boot at once, and the API comes back with the control plane.
-pub(crate) const REBOOT_ALL: Spread = Spread { p50_seconds: 15 * 60, p90_seconds: 45 * 60 };
-
-/// A network plugin's pods start or restart on all nodes.
-pub(crate) const DAEMONS: Spread = Spread { p50_seconds: 5 * 60, p90_seconds: 20 * 60 };
-
-/// One read or one write.
-const QUICK: Spread = Spread { p50_seconds: 1, p90_seconds: 5 };
-
-/// Reads that are made for real when a plan is made: they end at once and say how things stand.
-const LOOKS: &[&str] = &[
-    "capture-kuryr",
-    "check-credential-files",
-    "check-disconnected",
-    "check-logins",
-    "check-network-migration",
-    "check-ovn-central",
-    "check-servers",
-    "check-tunnels",
-    "choose-waves",
-    "find-left-waves",
-    "find-window",
-    "infer-network-step",
-    "list-database-clients",
-    "list-health-checks",
-    "list-node-health-checks",
-    "list-pools",
-    "list-stale-ovs-pods",
-    "preflight",
-    "read-boots",
-    "read-credentials",
-    "read-deadlines",
-    "read-gates",
-    "read-update-state",
-    "resolve-hop",
-    "resolve-path",
-    "resolve-target",
-];
-
 /// Leads a workflow along what would happen; reads the cluster, changes nothing.
 ///
 /// # Errors
@@ -108,15 +55,20 @@ pub async fn draft(
     input: &Json,
     estimates: &Estimates,
 ) -> Result<Draft, NoDraft> {
-    let registry = crate::register(Registry::new(), cluster);
+    let registry = catalogue::register(Registry::new(), cluster);
     let mut teller = Teller {
         registry: &registry,
         clock,
         estimates: estimates.clone(),
-        hops: 0,
-        reboot_interval_seconds: migration_of(input).and_then(|input| input.reboot_interval_seconds).unwrap_or(0),
+        cards: catalogue::cards(),
+        state: PlanState {
+            hop: estimates.hop,
+            node: estimates.node,
+            pools: Vec::new(),
+            hops_done: 0,
+            reboot_interval_seconds: migration_of(input).and_then(|input| input.reboot_interval_seconds).unwrap_or(0),
+        },
         waves: None,
-        pools: Vec::new(),
         preflight: None,
         central: None,
         migration: None,
@@ -127,8 +79,8 @@ pub async fn draft(
     let foresight = foresee(&registry, workflow, input, clock.now(), &mut teller).await?;
     let mut spreads = std::mem::take(&mut teller.spreads).into_iter();
     let of_deed = |deed: &Deed| match deed {
-        Deed::Activity { .. } => spreads.next().unwrap_or(QUICK),
-        Deed::Gate { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => Spread { p50_seconds: 0, p90_seconds: 0 },
+        Deed::Activity { .. } => spreads.next().unwrap_or(Spread::REQUEST),
+        Deed::Gate { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => Spread::ZERO,
     };
     let spreads = foresight.deeds.iter().map(|deed| &deed.what).map(of_deed).collect();
     let Teller { preflight, central, migration, adoption, kuryr, .. } = teller;
@@ -139,11 +91,9 @@ struct Teller<'a> {
     registry: &'a Registry,
     clock: &'a Arc<dyn Clock>,
     estimates: Estimates,
-    /// Control-plane updates that were foreseen so far.
-    hops: u32,
-    reboot_interval_seconds: u32,
+    cards: BTreeMap<&'static str, Card>,
+    state: PlanState,
     waves: Option<Waves>,
-    pools: Vec<PoolState>,
     preflight: Option<PreflightReport>,
     central: Option<CentralReport>,
     migration: Option<MigrationReport>,
@@ -156,12 +106,20 @@ impl Oracle for Teller<'_> {
     type Error = ActivityError;
 
     async fn answer(&mut self, asked: &Asked, now: Timestamp) -> Result<Answer, ActivityError> {
-        let spread = self.spread(asked);
+        let card = *self.cards.get(asked.activity.as_str()).ok_or_else(|| unpredictable(asked))?;
+        let (planned, spread) = card.plan(&asked.input, &self.state).map_err(|e| unreadable(&e))?;
         self.spreads.push(spread);
-        let result = self.result(asked, now).await;
+        let result = match planned {
+            PlannedResult::Assume => self.registry.foresee(&asked.activity, &asked.input).ok_or_else(|| unpredictable(asked)),
+            PlannedResult::Run => self.look(asked, now).await.and_then(|output| self.learn(asked, &card, output)),
+            PlannedResult::Predicted(output) => Ok(output),
+        };
+        if is::<AwaitControlPlane>(asked) {
+            self.state.hops_done += 1;
+        }
         // A calendar that has run out is an answer that the workflow knows what to do with; the rest ends the plan.
         let result = match result {
-            Err(error) if asked.activity != "find-window" => return Err(error),
+            Err(error) if !is::<FindWindow>(asked) => return Err(error),
             result => result,
         };
         Ok(Answer { result, takes: Duration::from_secs(spread.p50_seconds) })
@@ -169,37 +127,6 @@ impl Oracle for Teller<'_> {
 }
 
 impl Teller<'_> {
-    async fn result(&mut self, asked: &Asked, now: Timestamp) -> Result<Json, ActivityError> {
-        match asked.activity.as_str() {
-            "read-gates" if self.hops > 0 => written(&unknown_gates(self.hops)),
-            "resolve-hop" if self.hops > 0 => written(&unknown_release(asked)?),
-            // The wave is not there yet, and will be when the run comes here.
-            "read-wave" => {
-                let wave: ReadWave = read(&asked.input)?;
-                written(&WaveState::Movable { uid: Some("known once it is made".to_owned()), wave: wave.wave })
-            }
-            // What was done to them by then is read then.
-            "read-servers" => written(&read::<ReadServers>(&asked.input)?.foreseen()),
-            name if LOOKS.contains(&name) => {
-                let output = self.look(asked, now).await?;
-                self.learn(asked, output)
-            }
-            name => {
-                if name == "await-control-plane" {
-                    self.hops += 1;
-                }
-                self.assumed(asked)
-            }
-        }
-    }
-
-    fn assumed(&self, asked: &Asked) -> Result<Json, ActivityError> {
-        self.registry.foresee(&asked.activity, &asked.input).ok_or_else(|| {
-            let message = format!("the result of {:?} can't be predicted; this is a bug in windlass", asked.summary);
-            ActivityError::permanent("unforeseeable", message)
-        })
-    }
-
     /// Tries a read again for as long as an API server takes to restart.
     async fn look(&self, asked: &Asked, now: Timestamp) -> Result<Json, ActivityError> {
         // Each try begins at the same moment: what it took to be heard is no part of the run.
@@ -218,91 +145,49 @@ impl Teller<'_> {
     }
 
     /// Keeps what later answers depend on, and answers as the cluster will be when the run comes there.
-    fn learn(&mut self, asked: &Asked, output: Json) -> Result<Json, ActivityError> {
-        match asked.activity.as_str() {
-            "preflight" => {
-                self.preflight = Some(read(&output)?);
-                // A plan shows what comes after a blocker, too; it is the start that refuses.
-                written(&PreflightReport { checks: Vec::new(), drains: Vec::new() })
-            }
-            "check-ovn-central" => {
-                let report: CentralReport = read(&output)?;
-                self.central = Some(report.clone());
-                written(&CentralReport { blockers: Vec::new(), ..report })
-            }
-            "check-network-migration" => {
-                let report: MigrationReport = read(&output)?;
-                self.pools.clone_from(&report.pools);
-                self.migration = Some(report.clone());
-                written(&MigrationReport { blockers: Vec::new(), ..report })
-            }
-            "check-logins" | "check-servers" => {
-                let logins: Logins = read(&output)?;
-                // Without a report the run itself says why it would end.
-                let Some(report) = &mut self.migration else { return Ok(output) };
-                report.blockers.extend(logins.blockers.iter().cloned());
-                written(&Logins { blockers: Vec::new(), ..logins })
-            }
-            "check-tunnels" => {
-                let Some(report) = &mut self.migration else { return Ok(output) };
-                report.blockers.extend(read::<TunnelsSeen>(&output)?.blockers);
-                written(&TunnelsSeen { blockers: Vec::new() })
-            }
-            "infer-network-step" => {
-                self.adoption = Some(read(&output)?);
-                Ok(output)
-            }
-            "capture-kuryr" => {
-                let inventory: KuryrInventory = read(&output)?;
-                // Pods come and go every minute: what is there when its turn comes is shown at the gate, each with its id.
-                let later = KuryrInventory { cluster: inventory.cluster.clone(), ..KuryrInventory::default() };
-                self.kuryr = Some(inventory);
-                written(&later)
-            }
-            "choose-waves" => {
-                self.waves = Some(read(&output)?);
-                Ok(output)
-            }
-            "list-pools" => {
-                self.pools = with_waves(read(&output)?, self.waves.as_ref());
-                written(&self.pools)
-            }
-            _ => Ok(output),
+    fn learn(&mut self, asked: &Asked, card: &Card, mut output: Json) -> Result<Json, ActivityError> {
+        if is::<Preflight>(asked) {
+            self.preflight = Some(read(&output)?);
+            // A plan shows what comes after a blocker, too; it is the start that refuses.
+            output = written(&PreflightReport { checks: Vec::new(), drains: Vec::new() })?;
+        } else if is::<CheckCentral>(asked) {
+            let report = self.central.insert(read(&output)?);
+            output = written(&CentralReport { blockers: Vec::new(), ..report.clone() })?;
+        } else if is::<CheckMigration>(asked) {
+            let report = self.migration.insert(read(&output)?);
+            self.state.pools = rollouts(&self.estimates, &report.pools);
+            output = written(&MigrationReport { blockers: Vec::new(), ..report.clone() })?;
+        } else if is::<InferStep>(asked) {
+            self.adoption = Some(read(&output)?);
+        } else if is::<CaptureKuryr>(asked) {
+            let inventory = self.kuryr.insert(read(&output)?);
+            // Pods come and go every minute: what is there when its turn comes is shown at the gate, each with its id.
+            output = written(&KuryrInventory { cluster: inventory.cluster.clone(), ..KuryrInventory::default() })?;
+        } else if is::<ChooseWaves>(asked) {
+            self.waves = Some(read(&output)?);
+        } else if is::<ListPools>(asked) {
+            let pools = with_waves(read(&output)?, self.waves.as_ref());
+            self.state.pools = rollouts(&self.estimates, &pools);
+            output = written(&pools)?;
+        } else if let Some(report) = &mut self.migration {
+            // Without a report the run itself says why it would end.
+            report.blockers.extend(card.take_blockers(&mut output).map_err(|e| unreadable(&e))?);
         }
+        Ok(output)
     }
+}
 
-    fn spread(&self, asked: &Asked) -> Spread {
-        match asked.activity.as_str() {
-            "await-control-plane" => self.estimates.hop,
-            "await-wave-healthy" | "check-health" | "final-verification" => SETTLE,
-            "await-egress"
-            | "await-multus"
-            | "await-pods"
-            | "await-namespace-gone"
-            | "await-network-operator"
-            | "await-wave-dissolved"
-            | "await-wave-formed"
-            | "await-wave-rendered" => MOVE,
-            "await-pool" => {
-                let pool = asked.input.to::<AwaitPool>().ok().map(|wait| wait.pool);
-                let pool = self.pools.iter().find(|known| Some(&known.name) == pool.as_ref());
-                pool.map_or(self.estimates.node, |pool| self.estimates.pool(pool.nodes, &pool.max_unavailable))
-            }
-            "await-live-phase" if asked.input.to().is_ok_and(|wait: AwaitLivePhase| wait.phase.reboots()) => {
-                rollout(&self.estimates, &self.pools)
-            }
-            "await-live-phase" => DAEMONS,
-            "await-reboots" => {
-                let hosts = asked.input.to().map_or(0, |wait: AwaitReboots| wait.boots.len() as u64);
-                let in_turn = u64::from(self.reboot_interval_seconds) * hosts.saturating_sub(1);
-                Spread { p50_seconds: REBOOT_ALL.p50_seconds + in_turn, p90_seconds: REBOOT_ALL.p90_seconds + in_turn }
-            }
-            "await-ovn-members" | "kick-ovn-server" | "restart-ovs-pod" => POD,
-            "await-central-rollout" | "await-database-client" | "remove-kuryr-finalizers" | "report-kuryr-remains" => ROLLOUT,
-            "back-up-ovn-database" | "look-at-ovn-directory" | "move-ovn-directory-aside" => COPY,
-            _ => QUICK,
-        }
-    }
+pub(crate) fn is<A: Activity>(asked: &Asked) -> bool {
+    asked.activity == A::NAME.as_str()
+}
+
+fn rollouts(estimates: &Estimates, pools: &[PoolState]) -> Vec<(PoolName, Spread)> {
+    pools.iter().map(|pool| (pool.name.clone(), estimates.pool(pool.nodes, &pool.max_unavailable))).collect()
+}
+
+fn unpredictable(asked: &Asked) -> ActivityError {
+    let message = format!("the result of {:?} can't be predicted; this is a bug in windlass", asked.summary);
+    ActivityError::permanent("unforeseeable", message)
 }
 
 /// How often a read is tried before the plan is given up: an API server that restarts is back within half a minute.
@@ -331,23 +216,6 @@ impl Clock for ShiftedClock {
     fn speed(&self) -> f64 {
         self.base.speed()
     }
-}
-
-/// Stands for an acknowledgement whose key is known only once the hop before is done.
-pub const LATER: &str = "what the vendor then asks for";
-
-/// The gates of a later hop exist only once the hop before is done, so the plan names one in any case.
-fn unknown_gates(hops: u32) -> Gates {
-    let key = LATER.to_owned();
-    Gates { missing: vec![Gate { key, text: format!("Known once hop {hops} is done.") }], acknowledged: Vec::new() }
-}
-
-/// A release that is pinned right before its hop has no version yet.
-fn unknown_release(asked: &Asked) -> Result<Release, ActivityError> {
-    let minor = asked.input.to::<ResolveHop>().map_err(|e| unreadable(&e))?.minor;
-    let mut version = minor.first();
-    version.pre = semver::Prerelease::new("newest").unwrap_or_default();
-    Ok(Release { version, image: "pinned right before its hop".to_owned() })
 }
 
 /// The pools as they are once the waves have theirs.

@@ -124,8 +124,8 @@ mod tests {
             "upstream": "Xc", "graphs": ["Xd"],
         });
         let ssh = json!({"ssh": {"user": "X1"}});
-        for (workflow, ..) in crate::CATALOGUE {
-            let input: Value = match *workflow {
+        for workflow in crate::CATALOGUE.iter().map(|known| known.name) {
+            let input: Value = match workflow {
                 crate::EUS_UPDATE => json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 1, "terms": terms}),
                 crate::CLUSTER_UPDATE => json!({"wanted": "newest", "pause_days": 1, "terms": terms}),
                 crate::KURYR_TO_OVN => json!({"cloud": "X2", "migration": {"reboot_by": ssh}}),

@@ -9,8 +9,9 @@ use windlass_activities::update::pool::{AwaitPool, ListPools, PoolState};
 use windlass_activities::update::release::{Release, ResolvePath, UpdatePath};
 use windlass_activities::update::target::{ResolveTarget, Target};
 use windlass_engine::foresee::{Asked, Deed, Foreseen};
-use windlass_engine::{Activity as _, Effect, Timestamp};
+use windlass_engine::{Activity, Effect, Timestamp};
 
+use crate::foresight::is;
 use crate::plan::{Plan, PlannedStep};
 use crate::planning::{Findings, is_step, learned, of_adoption, of_central, outage};
 use crate::ways::{self, Way};
@@ -72,11 +73,11 @@ pub struct Part {
 
 /// Sums up a plan that was made of these findings. Pure.
 pub fn outline(found: &Findings<'_>, plan: &Plan) -> Outline {
-    let path = learned(found, ResolvePath::NAME.as_str(), |path: UpdatePath| vec![path]).pop();
-    let target = learned(found, ResolveTarget::NAME.as_str(), |target: Target| vec![target]).pop();
+    let path = learned::<ResolvePath, _>(found, |path: UpdatePath| vec![path]).pop();
+    let target = learned::<ResolveTarget, _>(found, |target: Target| vec![target]).pop();
     let from = path.as_ref().map(|path| &path.from).or(target.as_ref().map(|target| &target.from));
     let (p50_seconds, p90_seconds) = work(found);
-    let canaries = learned(found, ChooseWaves::NAME.as_str(), |waves: Waves| {
+    let canaries = learned::<ChooseWaves, _>(found, |waves: Waves| {
         let of = |wave: Wave| Canary { nodes: wave.nodes.iter().map(|node| node.name.to_string()).collect(), wave: wave.name };
         waves.waves.into_iter().map(of).collect()
     });
@@ -84,7 +85,7 @@ pub fn outline(found: &Findings<'_>, plan: &Plan) -> Outline {
     Outline {
         cluster_name: None,
         from: from.map(Release::title),
-        updates: activities(found, AwaitControlPlane::NAME.as_str()).filter_map(updated_to).collect(),
+        updates: activities::<AwaitControlPlane>(found).filter_map(updated_to).collect(),
         nodes_rebooted: nodes_rebooted(found),
         approvals: plan.gates().len(),
         p50_seconds,
@@ -97,12 +98,12 @@ pub fn outline(found: &Findings<'_>, plan: &Plan) -> Outline {
     }
 }
 
-pub(crate) fn activities<'a>(found: &'a Findings<'_>, name: &'a str) -> impl Iterator<Item = &'a Asked> {
+pub(crate) fn activities<'a, A: Activity>(found: &'a Findings<'_>) -> impl Iterator<Item = &'a Asked> {
     let all = found.draft.foresight.deeds.iter().filter_map(|deed| match &deed.what {
         Deed::Activity { asked, .. } => Some(asked),
         Deed::Gate { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => None,
     });
-    all.filter(move |asked| asked.activity == name)
+    all.filter(|asked| is::<A>(asked))
 }
 
 fn updated_to(asked: &Asked) -> Option<String> {
@@ -127,9 +128,9 @@ fn nodes_rebooted(found: &Findings<'_>) -> usize {
         let paused = adoption.rendered.iter().chain(&adoption.unrendered).filter(|pool| pool.waits_for_update());
         return adoption.left.all().count().max(paused.map(|pool| pool.nodes as usize).sum());
     }
-    let updates = activities(found, AwaitControlPlane::NAME.as_str()).next().is_some();
-    let mut pools = learned(found, ListPools::NAME.as_str(), |pools: Vec<PoolState>| vec![pools]).pop().unwrap_or_default();
-    let waited_for: Vec<_> = activities(found, AwaitPool::NAME.as_str()).filter_map(|asked| asked.input.to().ok()).collect();
+    let updates = activities::<AwaitControlPlane>(found).next().is_some();
+    let mut pools = learned::<ListPools, _>(found, |pools: Vec<PoolState>| vec![pools]).pop().unwrap_or_default();
+    let waited_for: Vec<_> = activities::<AwaitPool>(found).filter_map(|asked| asked.input.to().ok()).collect();
     pools.retain(|pool| updates && pool.required || waited_for.iter().any(|wait: &AwaitPool| wait.pool == pool.name));
     of_pools(&pools)
 }
@@ -156,7 +157,7 @@ fn facts(found: &Findings<'_>, path: Option<&UpdatePath>, target: Option<&Target
     facts.extend(found.draft.central.iter().flat_map(of_central).map(|line| ("ovn-central", line)));
     facts.extend(found.draft.adoption.iter().flat_map(of_adoption).map(|line| ("found", line)));
     let migrated = found.draft.migration.as_ref().map(|migration| migration.pools.clone());
-    let listed = || learned(found, ListPools::NAME.as_str(), |pools: Vec<PoolState>| vec![pools]).pop();
+    let listed = || learned::<ListPools, _>(found, |pools: Vec<PoolState>| vec![pools]).pop();
     facts.extend(migrated.or_else(listed).iter().flatten().map(|pool| ("pools", of_pool(pool))));
     facts.extend(ways::reboots_per_node(found).map(|times| ("reboots", format!("{times} per node"))));
     facts.extend(outage(found).map(|(p50, p90)| {
@@ -168,7 +169,7 @@ fn facts(found: &Findings<'_>, path: Option<&UpdatePath>, target: Option<&Target
         ("outage", text)
     }));
     // It concerns the control plane, which a run that only finishes paused pools leaves alone.
-    let moves = activities(found, AwaitControlPlane::NAME.as_str()).next().is_some();
+    let moves = activities::<AwaitControlPlane>(found).next().is_some();
     facts.extend(found.inventory.objection.iter().filter(|_| moves).map(|objection| ("not upgradeable", objection.clone())));
     facts
 }
@@ -205,8 +206,7 @@ fn parts(found: &Findings<'_>, steps: &[PlannedStep]) -> Vec<Part> {
         let Some(title) = asked.and_then(ended_by) else { continue };
         parts.push(Part { title, first_step });
         let belongs = |(step, asked): &&(&PlannedStep, Option<&Asked>)| {
-            step.gate.as_ref().is_some_and(|gate| gate.starts_with("layered-"))
-                || asked.is_some_and(|asked| asked.activity == AwaitWaveHealthy::NAME.as_str())
+            step.gate.as_ref().is_some_and(|gate| gate.starts_with("layered-")) || asked.is_some_and(is::<AwaitWaveHealthy>)
         };
         first_step = place + 1 + steps[place + 1..].iter().take_while(belongs).count();
     }
@@ -218,9 +218,11 @@ fn parts(found: &Findings<'_>, steps: &[PlannedStep]) -> Vec<Part> {
 
 /// The part that a step is the last of.
 fn ended_by(asked: &Asked) -> Option<String> {
-    match asked.activity.as_str() {
-        name if name == AwaitControlPlane::NAME.as_str() => Some(format!("control plane to {}", updated_to(asked)?)),
-        name if name == AwaitPool::NAME.as_str() => Some(format!("pool {}", asked.input.to::<AwaitPool>().ok()?.pool)),
-        _ => None,
+    if is::<AwaitControlPlane>(asked) {
+        Some(format!("control plane to {}", updated_to(asked)?))
+    } else if is::<AwaitPool>(asked) {
+        Some(format!("pool {}", asked.input.to::<AwaitPool>().ok()?.pool))
+    } else {
+        None
     }
 }

@@ -5,17 +5,18 @@ use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::ovn::check::CentralReport;
 use windlass_activities::ovn::list;
-use windlass_activities::update::deadline::Deadline;
+use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
+use windlass_activities::update::deadline::{Deadline, ReadDeadlines};
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::inventory::Inventory;
-use windlass_activities::update::pool::PoolState;
-use windlass_activities::update::release::UpdatePath;
-use windlass_activities::update::target::Target;
+use windlass_activities::update::pool::{ListPools, PoolState};
+use windlass_activities::update::release::{ResolvePath, UpdatePath};
+use windlass_activities::update::target::{ResolveTarget, Target};
 use windlass_activities::windows::{Calendar, FindWindow, Placement};
 use windlass_engine::foresee::{Asked, Deed};
-use windlass_engine::{Activity as _, Effect, Json, Registry, WorkflowError};
+use windlass_engine::{Activity, Effect, Json, Registry, WorkflowError};
 
-use crate::foresight::{Draft, LATER};
+use crate::foresight::{Draft, is};
 use crate::local::LocalUse;
 use crate::plan::{PlacedStep, Plan, PlannedStep};
 use crate::planned_waits::{long_pause, wait_for_window};
@@ -59,8 +60,8 @@ pub fn plan(found: &Findings<'_>) -> Plan {
     blockers.extend(found.draft.adoption.iter().flat_map(|adoption| adoption.refusals.iter().cloned()));
     warnings.extend(found.draft.kuryr.iter().flat_map(crate::kuryr_to_ovn::report::warnings));
     warnings.extend(found.notes.iter().cloned());
-    warnings.extend(learned(found, "resolve-path", |path: UpdatePath| path.notes));
-    warnings.extend(learned(found, "resolve-target", |target: Target| target.notes));
+    warnings.extend(learned::<ResolvePath, _>(found, |path: UpdatePath| path.notes));
+    warnings.extend(learned::<ResolveTarget, _>(found, |target: Target| target.notes));
     warnings.extend(pressing(found));
     warnings.extend(long_pause(&found.draft.foresight.deeds));
     // Without the members, or the step, that a look did not find there is no way on, which its blockers have said.
@@ -109,9 +110,7 @@ fn ending(error: &WorkflowError) -> String {
 /// A step that no window can hold stops the plan, not the run on its second weekend.
 fn never_fits(found: &Findings<'_>) -> Vec<String> {
     let refused = found.draft.foresight.deeds.iter().filter_map(|deed| match &deed.what {
-        Deed::Activity { asked, result: Err(error) } if asked.activity == FindWindow::NAME.as_str() => {
-            Some(error.message.as_str())
-        }
+        Deed::Activity { asked, result: Err(error) } if is::<FindWindow>(asked) => Some(error.message.as_str()),
         Deed::Activity { .. } | Deed::Gate { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => None,
     });
     let help = match (&found.draft.central, &found.draft.migration) {
@@ -126,7 +125,7 @@ fn never_fits(found: &Findings<'_>) -> Vec<String> {
 /// Deadlines that come nearer than they should before the run is expected to be over.
 fn pressing(found: &Findings<'_>) -> Vec<String> {
     let Some(over) = found.draft.foresight.deeds.last().map(|deed| deed.ends) else { return Vec::new() };
-    let mut lines = learned(found, "read-deadlines", |deadlines: Vec<Deadline>| {
+    let mut lines = learned::<ReadDeadlines, _>(found, |deadlines: Vec<Deadline>| {
         let near = deadlines.into_iter().filter(|deadline| deadline.warn_at() <= over);
         near.map(|deadline| format!("{} at {} ({}): {}", deadline.what, deadline.at, deadline.source, deadline.consequence))
             .collect()
@@ -137,7 +136,7 @@ fn pressing(found: &Findings<'_>) -> Vec<String> {
 
 /// What was resolved. An approval is for these words, and plan files have them: they stay as they are. People read those of the outline.
 fn facts(found: &Findings<'_>) -> Vec<String> {
-    let mut facts = learned(found, "resolve-path", |path: UpdatePath| {
+    let mut facts = learned::<ResolvePath, _>(found, |path: UpdatePath| {
         let mut lines = vec![format!("from {} ({})", path.from.version, path.from.digest())];
         lines.extend(path.hops.iter().map(|hop| match &hop.release {
             Some(release) => format!("to {} ({})", release.version, release.digest()),
@@ -147,7 +146,7 @@ fn facts(found: &Findings<'_>) -> Vec<String> {
         lines.extend((!path.hops.is_empty()).then(|| format!("edges read from {}", path.source)));
         lines
     });
-    facts.extend(learned(found, "resolve-target", |target: Target| {
+    facts.extend(learned::<ResolveTarget, _>(found, |target: Target| {
         let mut lines = vec![
             format!("from {} ({})", target.from.version, target.from.digest()),
             format!("to {} ({})", target.release.title(), target.release.digest()),
@@ -166,7 +165,7 @@ fn facts(found: &Findings<'_>) -> Vec<String> {
             facts.extend(crate::ways::reboots_per_node(found).map(|times| format!("reboots: {times} per node")));
             facts.extend(outage(found).map(of_outage));
         }
-        None => facts.extend(learned(found, "list-pools", |pools: Vec<PoolState>| pools.iter().map(of_pool).collect())),
+        None => facts.extend(learned::<ListPools, _>(found, |pools: Vec<PoolState>| pools.iter().map(of_pool).collect())),
     }
     facts.extend(found.inventory.objection.iter().map(|objection| format!("not upgradeable: {objection}")));
     facts.extend(found.inventory.conditional.iter().map(|update| format!("offered with risks: {update}")));
@@ -232,17 +231,13 @@ pub(crate) fn of_central(report: &CentralReport) -> Vec<String> {
 }
 
 /// What the foreseen results of an activity say, in order.
-pub(crate) fn learned<T: serde::de::DeserializeOwned, R>(
-    found: &Findings<'_>,
-    activity: &str,
-    say: impl Fn(T) -> Vec<R>,
-) -> Vec<R> {
+pub(crate) fn learned<A: Activity, R>(found: &Findings<'_>, extract: impl Fn(A::Output) -> Vec<R>) -> Vec<R> {
     let mut lines = Vec::new();
     for deed in &found.draft.foresight.deeds {
         if let Deed::Activity { asked, result: Ok(output) } = &deed.what
-            && asked.activity == activity
+            && is::<A>(asked)
         {
-            lines.extend(output.to().map(&say).unwrap_or_default());
+            lines.extend(output.to().map(&extract).unwrap_or_default());
         }
     }
     lines
@@ -277,7 +272,7 @@ fn steps(found: &Findings<'_>) -> Vec<PlannedStep> {
                 p90_seconds: 0,
                 expected_at: Some(deed.begins),
             }),
-            Deed::Activity { asked, result: Ok(output) } if asked.activity == FindWindow::NAME.as_str() => {
+            Deed::Activity { asked, result: Ok(output) } if is::<FindWindow>(asked) => {
                 let wait = wait_for_window(deed.begins, asked, output);
                 // A step that waited is placed once more when its window opens.
                 steps.extend(wait.filter(|wait| steps.iter().all(|step| step.summary != wait.summary)));
@@ -299,7 +294,7 @@ fn steps(found: &Findings<'_>) -> Vec<PlannedStep> {
 
 /// What is not known yet is not shown as if it were.
 fn requests(found: &Findings<'_>, asked: &Asked) -> Vec<String> {
-    if asked.summary.ends_with(LATER) { Vec::new() } else { found.registry.requests(&asked.activity, &asked.input) }
+    if asked.summary.ends_with(UNKNOWN_UNTIL_HOP) { Vec::new() } else { found.registry.requests(&asked.activity, &asked.input) }
 }
 
 /// The windows that the steps were foreseen to begin in.
@@ -307,7 +302,7 @@ fn placements(found: &Findings<'_>) -> Vec<PlacedStep> {
     let mut placed = Vec::new();
     for deed in &found.draft.foresight.deeds {
         if let Deed::Activity { asked, result: Ok(output) } = &deed.what
-            && asked.activity == FindWindow::NAME.as_str()
+            && is::<FindWindow>(asked)
             && let (Ok(find), Ok(placement)) = (asked.input.to::<FindWindow>(), output.to::<Placement>())
         {
             // A step that waits for its window is looked at again when it opens; the last finding counts.

@@ -12,6 +12,12 @@ use windlass_cluster::{HealthCheckName, PoolName};
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
 use crate::canary::give_wave_back;
+use crate::declaration::{Activities, cards};
+
+pub(crate) const HEALTH_CHECK_ACTIVITIES: &[Activities] = &[
+    Activities::Always(cards![ListHealthChecks, PauseHealthCheck, ResumeHealthCheck]),
+    Activities::Conditional(cards![ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck]),
+];
 
 /// The pool of the control plane.
 const MASTER: &str = "master";

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use serde::Serialize;
+use windlass_activities::card::Spread;
 use windlass_activities::network::live::AwaitLivePhase;
 use windlass_activities::network::reboot::AwaitReboots;
-use windlass_activities::update::estimate::{Estimates, Spread};
+use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::pool::{AwaitPool, PoolState};
-use windlass_engine::{Activity as _, Json};
+use windlass_engine::{Activity, Json};
 
 use crate::duration::in_words;
-use crate::foresight::{DAEMONS, MOVE, REBOOT_ALL};
 use crate::kuryr_to_ovn::KuryrMigration;
 use crate::network_migration::NetworkMigration;
 use crate::outline::activities;
@@ -38,8 +38,8 @@ pub(crate) fn compare(found: &Findings<'_>, planned_seconds: u64) -> Vec<Way> {
     let (Some(report), Some(input)) = (&found.draft.migration, migration_of(found.input)) else { return Vec::new() };
     let Some(blockers) = report.ways.clone().filter(|_| !input.adopt) else { return Vec::new() };
     // Both roll the pools out once. Then offline has its outage, and live a second rollout.
-    let outage = outage(found).map_or(REBOOT_ALL.p50_seconds + 2 * MOVE.p50_seconds, |(p50, _)| p50);
-    let only_live = rollout(found.estimates, &report.pools).p50_seconds + 2 * DAEMONS.p50_seconds;
+    let outage = outage(found).map_or(Spread::REBOOT_ALL.p50_seconds + 2 * Spread::RECONCILE.p50_seconds, |(p50, _)| p50);
+    let only_live = rollout(found.estimates, &report.pools).p50_seconds + 2 * Spread::DAEMON_ROLLOUT.p50_seconds;
     let shared = planned_seconds.saturating_sub(if input.live { only_live } else { outage });
     let prefers_live = blockers.live.is_empty();
     vec![
@@ -89,20 +89,18 @@ pub(crate) fn in_lines(ways: &[Way]) -> Vec<(&'static str, String)> {
 pub(crate) fn reboots_per_node(found: &Findings<'_>) -> Option<usize> {
     let pool = &found.draft.migration.as_ref()?.pools.first()?.name;
     migration_of(found.input).filter(|input| !input.adopt)?;
-    let at_once = activities(found, AwaitReboots::NAME.as_str()).count();
-    let rollouts = activities(found, AwaitPool::NAME.as_str())
-        .filter(|asked| asked.input.to().is_ok_and(|wait: AwaitPool| wait.pool == *pool))
-        .count();
-    let live = activities(found, AwaitLivePhase::NAME.as_str())
+    let at_once = activities::<AwaitReboots>(found).count();
+    let rollouts =
+        activities::<AwaitPool>(found).filter(|asked| asked.input.to().is_ok_and(|wait: AwaitPool| wait.pool == *pool)).count();
+    let live = activities::<AwaitLivePhase>(found)
         .filter(|asked| asked.input.to().is_ok_and(|wait: AwaitLivePhase| wait.phase.reboots()))
         .count();
     Some(at_once + rollouts + live)
 }
 
 /// All pools roll out, counted one after the other as in the steps of a plan.
-pub(crate) fn rollout(estimates: &Estimates, pools: &[PoolState]) -> Spread {
-    let each = || pools.iter().filter(|pool| pool.nodes > 0).map(|pool| estimates.pool(pool.nodes, &pool.max_unavailable));
-    Spread { p50_seconds: each().map(|pool| pool.p50_seconds).sum(), p90_seconds: each().map(|pool| pool.p90_seconds).sum() }
+fn rollout(estimates: &Estimates, pools: &[PoolState]) -> Spread {
+    pools.iter().map(|pool| estimates.pool(pool.nodes, &pool.max_unavailable)).sum()
 }
 
 /// The migration in the input of a run, if it has one.

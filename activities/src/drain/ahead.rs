@@ -8,6 +8,8 @@ use windlass_cluster::{Cluster, PoolName, Query, membership};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{Allowance, Budgets};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{LIST_POOLS, Permission, on};
 
 /// Looks for PDBs that will not let the nodes of a pool drain.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -49,6 +51,19 @@ impl Activity for CheckDrains {
         let is_inside = |node: &&Node| membership(node, pools.iter()).is_some_and(|pool| pool.name() == self.pool.as_str());
         let inside: Vec<&str> = nodes.iter().filter(is_inside).map(Node::name).collect();
         Ok(DrainsChecked { blocked: blocked(&inside, &pods, &budgets) })
+    }
+}
+
+impl ClusterActivity for CheckDrains {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![LIST_POOLS, on("list", "", "nodes"), on("list", "", "pods"), on("list", "policy", "poddisruptionbudgets")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

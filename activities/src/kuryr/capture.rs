@@ -15,6 +15,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::exposed::exposed;
 use super::inventory::{KuryrInventory, KuryrNet, KuryrRouter, KuryrTrunk, Named, TAG_PREFIX, tag_of};
 use super::remains::{KuryrRemains, node_rules, unused_ips};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::kuryr::rbac::READ_KURYR;
+use crate::rbac::Permission;
 
 /// How the installer describes a router that it made: that one was there before Kuryr, and other things hang on it.
 const INSTALLERS: &str = "Created By OpenShift Installer";
@@ -44,6 +47,19 @@ impl Activity for CaptureKuryr {
         let named = InCluster::read(cluster).await?;
         let found = InCloud::read(&cluster.cloud(&self.cloud).await?, &tag_of(&named.cluster), &named).await?;
         judge(&named, &found)
+    }
+}
+
+impl ClusterActivity for CaptureKuryr {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_KURYR.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -10,6 +10,8 @@ use windlass_cluster::shell::quote;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe};
 
 use super::capture::{carries, namespace_networks, needed_for, routed_by};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
 /// How soon an object that is still needed, or still being deleted, is looked at again.
@@ -173,6 +175,19 @@ impl Activity for DeleteCloudObject {
             Some(look) if look.state.is_empty() => Probe::DidNotHappen(format!("{} {} still exists", self.kind, self.id)),
             Some(look) => Probe::DidNotHappen(format!("{} {} is {}", self.kind, self.id, look.state)),
         })
+    }
+}
+
+impl ClusterActivity for DeleteCloudObject {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        Vec::new()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

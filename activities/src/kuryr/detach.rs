@@ -8,6 +8,8 @@ use windlass_cluster::openstack::{CallFailed, Network, Port, Resource, Router, S
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::capture::carries;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::Permission;
 
 /// Takes one of Kuryr's subnets off the router.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -79,6 +81,19 @@ impl Activity for DetachSubnet {
     }
 }
 
+impl ClusterActivity for DetachSubnet {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        Vec::new()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
 /// Takes Kuryr's ports off a node's trunk; the trunk and the node's own port stay.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RemoveSubPorts {
@@ -135,5 +150,18 @@ impl Activity for RemoveSubPorts {
             cloud.change::<Trunk>(Method::PUT, &self.trunk, "remove_subports", &json!({"sub_ports": bodies})).await?;
         }
         Ok(SubPortsRemoved { removed: bodies.len() })
+    }
+}
+
+impl ClusterActivity for RemoveSubPorts {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        Vec::new()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }

@@ -8,6 +8,10 @@ use windlass_cluster::views::{
 use windlass_cluster::{CallError, Cluster, Patch, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::kuryr::rbac::{LIST_SERVICES, OPENSTACK};
+use crate::rbac::{Permission, on, within};
+
 /// How often an object that somebody else changes meanwhile is read anew.
 const ROUNDS: u32 = 10;
 
@@ -112,6 +116,39 @@ impl Activity for RemoveFinalizers {
     }
 }
 
+const NETWORKING: &str = "networking.k8s.io";
+
+/// Cluster-wide, because Kuryr's finalizers are in every namespace.
+const EDIT_FINALIZERS: &[Permission] = &[
+    LIST_SERVICES,
+    on("patch", "", "services"),
+    on("list", "", "pods"),
+    on("patch", "", "pods"),
+    on("list", NETWORKING, "networkpolicies"),
+    on("patch", NETWORKING, "networkpolicies"),
+    on("list", OPENSTACK, "kuryrloadbalancers"),
+    on("patch", OPENSTACK, "kuryrloadbalancers"),
+    on("list", OPENSTACK, "kuryrports"),
+    on("patch", OPENSTACK, "kuryrports"),
+    on("list", OPENSTACK, "kuryrnetworkpolicies"),
+    on("patch", OPENSTACK, "kuryrnetworkpolicies"),
+    on("list", OPENSTACK, "kuryrnetworks"),
+    on("patch", OPENSTACK, "kuryrnetworks"),
+];
+
+impl ClusterActivity for RemoveFinalizers {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        EDIT_FINALIZERS.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::POD_ROLLOUT
+    }
+}
+
 /// Until a list shows none that has it: objects come and go meanwhile.
 async fn strip<K: View>(cx: &ActivityContext<Cluster>, finalizer: &str) -> Result<usize, ActivityError> {
     let (cluster, mut removed) = (cx.world(), 0);
@@ -202,6 +239,22 @@ impl Activity for DeleteGatewayService {
             Err(error) if !error.is_not_found() => Err(error.into()),
             Ok(()) | Err(_) => Ok(GatewayServiceGone { already: false }),
         }
+    }
+}
+
+impl ClusterActivity for DeleteGatewayService {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![
+            within("openshift-kuryr", "get", "", "services").named("service-subnet-gateway-ip"),
+            within("openshift-kuryr", "delete", "", "services").named("service-subnet-gateway-ip"),
+        ]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -10,30 +10,9 @@ pub mod detach;
 pub mod exposed;
 pub mod finalizers;
 mod inventory;
-mod permissions;
 pub mod ports;
+mod rbac;
 pub mod remains;
 pub mod sweep;
 
-use std::sync::Arc;
-
-use windlass_engine::Registry;
-
 pub use inventory::{KuryrInventory, KuryrNet, KuryrRouter, KuryrTrunk, Named};
-pub(crate) use permissions::needed_by;
-
-use windlass_cluster::Cluster;
-
-/// Registers the activities of this family, to work on `cluster`.
-pub(crate) fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
-    registry
-        .activity::<capture::CaptureKuryr>(cluster)
-        .activity::<delete::DeleteCloudObject>(cluster)
-        .activity::<detach::DetachSubnet>(cluster)
-        .activity::<detach::RemoveSubPorts>(cluster)
-        .activity::<finalizers::RemoveFinalizers>(cluster)
-        .activity::<finalizers::DeleteGatewayService>(cluster)
-        .activity::<ports::DeletePorts>(cluster)
-        .activity::<remains::ReportRemains>(cluster)
-        .activity::<sweep::SweepKuryr>(cluster)
-}

@@ -9,6 +9,8 @@ use windlass_cluster::openstack::{CallFailed, Network, Port, Resource};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::capture::carries;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::Permission;
 
 /// How many deletions may be under way at a time, as in the vendor's text: Neutron serves other clusters, too.
 const AT_A_TIME: usize = 20;
@@ -92,6 +94,19 @@ impl Activity for DeletePorts {
                 cx.sleep(PAUSE).await;
             }
         }
+    }
+}
+
+impl ClusterActivity for DeletePorts {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        Vec::new()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -14,6 +14,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::capture::carries;
 use super::exposed::{ExposedService, exposed};
 use super::inventory::{Named, tag_of};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::kuryr::rbac::{LIST_SERVICES, READ_NETWORK};
+use crate::rbac::Permission;
 
 /// How Kuryr describes the floating IPs that it allocates.
 const ALLOCATED_BY_KURYR: &str = "kuryr_lb";
@@ -99,6 +102,19 @@ impl Activity for ReportRemains {
             cx.progress(format!("services without a working external address: {}", pending.join(", ")));
             cx.sleep(PAUSE).await;
         }
+    }
+}
+
+impl ClusterActivity for ReportRemains {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_NETWORK, LIST_SERVICES]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::POD_ROLLOUT
     }
 }
 

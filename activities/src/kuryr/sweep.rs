@@ -6,6 +6,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::capture::{InCloud, InCluster, judge};
 use super::inventory::{KuryrInventory, tag_of};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::kuryr::rbac::READ_KURYR;
+use crate::rbac::Permission;
 
 /// What the clean-up deletes.
 const DELETED: &str = "Kuryr's networks, load balancers, security groups and subnet pools";
@@ -62,6 +65,19 @@ impl Activity for SweepKuryr {
         Ok(KuryrSwept {
             evidence: format!("{DELETED} with the tag {} are gone from cloud {}{stays}", tag_of(&named.cluster), self.cloud),
         })
+    }
+}
+
+impl ClusterActivity for SweepKuryr {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_KURYR.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -10,6 +10,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::egress::EgressObjects;
 use super::{CLUSTER, NetworkPlugin};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::network::rbac::{LIST_EGRESS, READ_CONFIG, READ_OPERATOR};
+use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
 /// Copies what is wished of the network, and what the network operator is told.
@@ -91,6 +94,19 @@ impl Activity for BackUpNetwork {
             kept.path
         );
         Ok(NetworkCopy { path: kept.path, sha256: kept.sha256, evidence })
+    }
+}
+
+impl ClusterActivity for BackUpNetwork {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [LIST_EGRESS, &[READ_CONFIG, READ_OPERATOR]].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -13,6 +13,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::egress::EgressObjects;
 use super::settings::{Features, OvnSettings};
 use super::{CLUSTER, NetworkPlugin};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::network::rbac::{LIST_EGRESS, PATCH_OPERATOR, READ_CONFIG, READ_OPERATOR};
+use crate::rbac::{CONFIG, MACHINE_CONFIG, Permission, on};
 use crate::text::requests::{ASSUMED, patch_line};
 
 /// How soon the network is looked at again.
@@ -105,6 +108,19 @@ impl Activity for PrepareMigration {
     }
 }
 
+impl ClusterActivity for PrepareMigration {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_OPERATOR, PATCH_OPERATOR, on("list", MACHINE_CONFIG, "machineconfigpools")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
 /// Also stops runs that an earlier build started, which did not pause the pools.
 async fn refuse_unpaused_pools(cluster: &Cluster) -> Result<(), ActivityError> {
     let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
@@ -160,6 +176,19 @@ impl Activity for ConfigurePlugin {
             found = cx.world().patch(None, CLUSTER, &Patch::Merge(self.patch())).await?;
         }
         Ok(MigrationWished { generation: found.metadata.generation.unwrap_or_default(), already })
+    }
+}
+
+impl ClusterActivity for ConfigurePlugin {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_OPERATOR, PATCH_OPERATOR]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 
@@ -254,6 +283,19 @@ impl Activity for EndMigration {
     }
 }
 
+impl ClusterActivity for EndMigration {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [LIST_EGRESS, &[READ_CONFIG, READ_OPERATOR, PATCH_OPERATOR]].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
 /// Waits until the network operator has applied a plugin and a migration; its refusal ends the wait at once, in its words.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitNetworkOperator {
@@ -314,6 +356,19 @@ impl Activity for AwaitNetworkOperator {
             });
             cx.sleep(PAUSE).await;
         }
+    }
+}
+
+impl ClusterActivity for AwaitNetworkOperator {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_CONFIG, on("get", CONFIG, "clusteroperators").named("network")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::RECONCILE
     }
 }
 

@@ -10,6 +10,9 @@ use windlass_cluster::views::{HostInterface, NodeNetworkPolicy, NodeNetworkState
 use windlass_cluster::{Cluster, view};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::network::rbac::HOST_POLICIES;
+use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
 
 /// A policy that has to go before hosts are prepared.
@@ -146,6 +149,21 @@ impl Activity for BackUpHostPolicies {
     }
 }
 
+const READ_POLICY: Permission = on("get", "nmstate.io", HOST_POLICIES);
+
+impl ClusterActivity for BackUpHostPolicies {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_POLICY]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
 /// Deletes a policy of the hosts' network, by its uid.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DeleteHostPolicy {
@@ -191,6 +209,19 @@ impl Activity for DeleteHostPolicy {
         }
         cx.world().delete::<NodeNetworkPolicy>(None, name, uid).await?;
         Ok(HostPolicyDeleted::Deleted)
+    }
+}
+
+impl ClusterActivity for DeleteHostPolicy {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_POLICY, on("delete", "nmstate.io", HOST_POLICIES)]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

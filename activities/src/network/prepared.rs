@@ -8,6 +8,9 @@ use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{CLUSTER, NetworkPlugin};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::network::rbac::READ_OPERATOR;
+use crate::rbac::{MACHINE_CONFIG, Permission, on};
 use crate::text::requests::ASSUMED;
 
 /// The unit that makes the host's bridges before the kubelet starts.
@@ -74,6 +77,19 @@ impl Activity for CheckPrepared {
             "not-prepared",
             format!("not every node is prepared for {}: {named}{more}; {advice}", self.to),
         ))
+    }
+}
+
+impl ClusterActivity for CheckPrepared {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_OPERATOR, on("list", "", "nodes"), on("get", MACHINE_CONFIG, "machineconfigs")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -9,6 +9,9 @@ use windlass_cluster::{Cluster, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{CLUSTER, NetworkPlugin};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::network::rbac::{PATCH_OPERATOR, READ_OPERATOR};
+use crate::rbac::{Permission, on};
 use crate::text::requests::{ASSUMED, patch_line};
 
 const PAUSE: Duration = Duration::from_secs(3);
@@ -70,6 +73,19 @@ impl Activity for ClearPluginSettings {
     }
 }
 
+impl ClusterActivity for ClearPluginSettings {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_OPERATOR, PATCH_OPERATOR]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
 /// Deletes the namespace that the old plugin lived in, by its uid.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DeleteNamespace {
@@ -121,6 +137,19 @@ impl Activity for DeleteNamespace {
     }
 }
 
+impl ClusterActivity for DeleteNamespace {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("get", "", "namespaces"), on("delete", "", "namespaces")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
 /// Waits until a namespace is gone, and says what holds it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitNamespaceGone {
@@ -169,5 +198,18 @@ impl Activity for AwaitNamespaceGone {
             cx.progress(format!("namespace {} is being deleted{}", self.name, what_holds(&found)));
             cx.sleep(PAUSE).await;
         }
+    }
+}
+
+impl ClusterActivity for AwaitNamespaceGone {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("get", "", "namespaces")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::RECONCILE
     }
 }

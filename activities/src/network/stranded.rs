@@ -9,6 +9,8 @@ use windlass_cluster::views::{Pod, View as _};
 use windlass_cluster::{Cluster, NodeName, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
 
 /// All pods are listed, page by page; those of a node start within a few minutes.
@@ -77,6 +79,19 @@ impl Activity for AwaitPods {
             cx.progress(seen.evidence);
             cx.sleep(PAUSE).await;
         }
+    }
+}
+
+impl ClusterActivity for AwaitPods {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("list", "", "pods")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::RECONCILE
     }
 }
 

@@ -10,6 +10,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::settings::ClusterRange;
 use super::{CLUSTER, NetworkPlugin};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::network::rbac::{PATCH_CONFIG, READ_CONFIG};
+use crate::rbac::{Permission, within};
 use crate::text::requests::{ASSUMED, patch_line};
 
 /// Switches the cluster to another plugin: from here on pods reach each other only where both nodes have rebooted.
@@ -97,6 +100,19 @@ impl Activity for SwitchPlugin {
     }
 }
 
+impl ClusterActivity for SwitchPlugin {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_CONFIG, PATCH_CONFIG]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
 /// Where multus lives, and its DaemonSet.
 const MULTUS: (&str, &str) = ("openshift-multus", "multus");
 
@@ -151,6 +167,19 @@ impl Activity for AwaitMultus {
             cx.progress(evidence);
             cx.sleep(PAUSE).await;
         }
+    }
+}
+
+impl ClusterActivity for AwaitMultus {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![within("openshift-multus", "get", "apps", "daemonsets").named("multus")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::RECONCILE
     }
 }
 

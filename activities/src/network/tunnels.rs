@@ -13,6 +13,8 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::reboot::Boot;
 use super::settings::GENEVE_PORT;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{Permission, on};
 
 /// A cloud's services answer a few dozen requests a second.
 const AT_ONCE: usize = 8;
@@ -71,6 +73,19 @@ impl Activity for CheckTunnels {
             }
         }
         Ok(TunnelsSeen { blockers: self.judge(&places, &groups) })
+    }
+}
+
+impl ClusterActivity for CheckTunnels {
+    const PLANNING: Planning<Self> = Planning::Check(|tunnels: &mut TunnelsSeen| &mut tunnels.blockers);
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("list", "", "nodes")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

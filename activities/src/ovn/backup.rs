@@ -13,7 +13,10 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::look::look;
 use super::{Database, OvnNamespace, Raft, Server, Standing};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::central::CONTAINER;
+use crate::ovn::rbac::READ_CENTRAL;
+use crate::rbac::Permission;
 use copy::Copy;
 
 /// A database of half a gigabyte over a slow line; workflows allow for a little more.
@@ -84,6 +87,19 @@ impl Activity for BackUpDatabase {
         }
         let message = format!("the {} database can't be copied: {}; fix that, then retry", self.database, failures.join("; "));
         Err(ActivityError::transient("not-backed-up", message))
+    }
+}
+
+impl ClusterActivity for BackUpDatabase {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_CENTRAL.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::COPY
     }
 }
 

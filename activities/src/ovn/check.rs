@@ -10,6 +10,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::directory::DatabaseDirectory;
 use super::look::{LOOKS, PAUSE, look};
 use super::{Central, Database, Installation, OvnNamespace};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::ovn::rbac::READ_CENTRAL;
+use crate::rbac::Permission;
 
 mod judge;
 mod version;
@@ -129,5 +132,18 @@ impl Activity for CheckCentral {
             report = judge::judge(&self, &look(cx.world(), &namespace).await?, &directory);
         }
         Ok(report)
+    }
+}
+
+impl ClusterActivity for CheckCentral {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_CENTRAL.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }

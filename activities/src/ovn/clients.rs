@@ -15,6 +15,10 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::OvnNamespace;
 use super::placement::required_label;
 use super::template::{Told, change_in_words};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::ovn::NAMESPACE;
+use crate::ovn::rbac::{PATCH_DEPLOYMENT, READ_DEPLOYMENT, READ_SET};
+use crate::rbac::{Permission, within};
 use crate::update::machine_health::changed_meanwhile;
 
 pub use pods::{ListStalePods, OvsPod, RestartOvsPod};
@@ -96,6 +100,21 @@ impl Activity for ListClients {
         let place = |name: &str| FIRST.iter().position(|first| *first == name).unwrap_or(FIRST.len());
         found.sort_by(|a, b| (place(&a.name), &a.name, a.kind).cmp(&(place(&b.name), &b.name, b.kind)));
         Ok(found)
+    }
+}
+
+const PATCH_SET: Permission = within(NAMESPACE, "patch", "apps", "daemonsets");
+
+impl ClusterActivity for ListClients {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![within(NAMESPACE, "list", "apps", "deployments"), within(NAMESPACE, "list", "apps", "daemonsets")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 
@@ -198,6 +217,19 @@ impl Activity for SetDatabaseAddresses {
         let patch = self.patch(told.change(&self.addresses));
         found.patch(cx.world(), &patch).await.map_err(changed_meanwhile)?;
         Ok(AddressesSet { already: false })
+    }
+}
+
+impl ClusterActivity for SetDatabaseAddresses {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_DEPLOYMENT, PATCH_DEPLOYMENT, READ_SET, PATCH_SET]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

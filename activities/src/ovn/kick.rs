@@ -17,6 +17,9 @@ use super::guard::{self, Act, counts};
 use super::look::{LOOKS, PAUSE, deployment, exec, look_at};
 use super::placement::{self, Placement};
 use super::{Database, OvnNamespace, Raft, Server, TroubleKind};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::ovn::rbac::READ_CENTRAL;
+use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
 mod judge;
@@ -117,6 +120,19 @@ impl Activity for KickServer {
             Settled::Still(seen) => Probe::DidNotHappen(seen),
             Settled::NotYet(seen) => Probe::CannotTell(seen),
         })
+    }
+}
+
+impl ClusterActivity for KickServer {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_CENTRAL.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::POD_RESTART
     }
 }
 

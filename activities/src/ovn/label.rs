@@ -8,6 +8,8 @@ use windlass_cluster::views::{Node, View as _};
 use windlass_cluster::{Cluster, NodeName, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{Permission, on};
 use crate::text::requests::patch_line;
 
 /// A label of Kube-OVN's by which ovn-central selects its nodes.
@@ -114,6 +116,19 @@ impl Activity for LabelNode {
         }
         cx.world().patch::<Node>(None, self.node.as_str(), &self.patch()).await?;
         Ok(NodeLabelled { already: false })
+    }
+}
+
+impl ClusterActivity for LabelNode {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("get", "", "nodes"), on("patch", "", "nodes")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

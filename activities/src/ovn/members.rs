@@ -12,6 +12,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::guard::counts;
 use super::look::{PAUSE, look_at};
 use super::{Database, OvnNamespace, Raft, Trouble, TroubleKind};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::ovn::rbac::READ_CENTRAL;
+use crate::rbac::Permission;
 
 /// A server that is taken in is sent the whole database first, and the election after a change takes seconds.
 const LIMIT: Duration = Duration::from_secs(10 * 60);
@@ -80,6 +83,19 @@ impl Activity for AwaitMembers {
             cx.progress(not_yet);
             cx.sleep(PAUSE).await;
         }
+    }
+}
+
+impl ClusterActivity for AwaitMembers {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_CENTRAL.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::POD_RESTART
     }
 }
 

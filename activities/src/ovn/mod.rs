@@ -18,29 +18,22 @@ pub mod label;
 mod look;
 pub mod members;
 pub mod monitor;
-mod permissions;
 mod placement;
 mod raft;
+mod rbac;
 mod rollout;
 pub mod status;
 mod template;
 
 use std::net::IpAddr;
-use std::sync::Arc;
-
-use windlass_engine::Registry;
 
 pub use database::Database;
 pub use facts::{Central, CentralNode, CentralPod, Raft, Server, Standing, Trouble, TroubleKind};
 pub use guard::{Act, Evidence, Refusal, allow};
 pub use installation::{Installation, Installer, OvnNamespace};
-pub use permissions::in_namespace;
 pub use placement::Placement;
+pub use rbac::in_namespace;
 pub use status::{Change, Connection, Election, Membership, Phase, RaftStatus, Role, StatusError, Who};
-
-pub(crate) use permissions::needed_by;
-
-use windlass_cluster::Cluster;
 
 /// The default namespace of Kube-OVN.
 pub const NAMESPACE: &str = "kube-system";
@@ -48,28 +41,6 @@ pub const NAMESPACE: &str = "kube-system";
 /// Defaults are left out of inputs, so that runs recorded before a field existed replay.
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
-}
-
-/// Registers the activities of this family, to work on `cluster`.
-pub(crate) fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
-    registry
-        .activity::<backup::BackUpDatabase>(cluster)
-        .activity::<central::AwaitCentralRollout>(cluster)
-        .activity::<central::RemoveCentralPod>(cluster)
-        .activity::<central::SetCentralMembers>(cluster)
-        .activity::<check::CheckCentral>(cluster)
-        .activity::<clients::AwaitClient>(cluster)
-        .activity::<clients::ListClients>(cluster)
-        .activity::<clients::ListStalePods>(cluster)
-        .activity::<clients::RestartOvsPod>(cluster)
-        .activity::<clients::SetDatabaseAddresses>(cluster)
-        .activity::<directory::LookAtDirectory>(cluster)
-        .activity::<directory::MoveDirectoryAside>(cluster)
-        .activity::<directory::SweepHostPods>(cluster)
-        .activity::<kick::KickServer>(cluster)
-        .activity::<label::LabelNode>(cluster)
-        .activity::<members::AwaitMembers>(cluster)
-        .activity::<monitor::MoveMonitor>(cluster)
 }
 
 /// Addresses as `NODE_IPS` has them: `172.18.0.3,172.18.0.4`.

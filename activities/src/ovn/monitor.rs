@@ -10,6 +10,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::OvnNamespace;
 use super::label::NodeLabel;
 use super::placement::{planned_switch, selects, switch_patch};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::ovn::rbac::{DELETE_POD, LIST_PODS, PATCH_DEPLOYMENT, READ_DEPLOYMENT};
+use crate::rbac::{Permission, on};
 use crate::text::requests::patch_line;
 use crate::update::machine_health::changed_meanwhile;
 
@@ -74,5 +77,18 @@ impl Activity for MoveMonitor {
             }
         }
         Ok(moved)
+    }
+}
+
+impl ClusterActivity for MoveMonitor {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_DEPLOYMENT, PATCH_DEPLOYMENT, LIST_PODS, DELETE_POD, on("list", "", "nodes")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }

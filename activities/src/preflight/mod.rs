@@ -9,6 +9,7 @@ mod others;
 mod platform;
 mod pools;
 mod quorum;
+mod rbac;
 mod releases;
 mod report;
 mod services;
@@ -18,15 +19,22 @@ mod workloads;
 
 pub use accept::{AcceptedCheck, NotAcceptable, acceptable};
 pub use facts::{Facts, Look, Replicas, Signed};
+pub use rbac::RunActivities;
 use report::Findings;
 pub use report::{Check, CheckVerdict, PreflightReport};
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 use windlass_cluster::{Cluster, PoolName};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Registry, StepDef};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::drain::predict;
+use crate::preflight::rbac::{OPTIONAL_READS, REQUIRED_READS};
+use crate::rbac::{Permission, READ_GATES};
 use crate::text::plural::count;
+use crate::update::deadline::signer_permissions;
 use crate::update::health::PrometheusProbe;
 use crate::update::release::{Minor, Release};
 
@@ -156,6 +164,20 @@ fn named<T: std::borrow::Borrow<str>>(names: &[T]) -> String {
 }
 
 impl Preflight {
+    /// Registers a preflight that checks the permissions of these activities. Its card would register one that checks only its own.
+    #[inline(never)]
+    pub fn register(registry: Registry, cluster: &Arc<Cluster>, activities: RunActivities) -> Registry {
+        let activities = Arc::new(activities);
+        let step = StepDef::new(Self::NAME.as_str(), Self::EFFECT);
+        registry.step(&step, cluster, move |cx, preflight: Self| preflight.check(cx, activities.clone()))
+    }
+
+    async fn check(self, cx: ActivityContext<Cluster>, activities: Arc<RunActivities>) -> Result<PreflightReport, ActivityError> {
+        let required = activities.permissions(&self.activities);
+        let facts = Box::pin(Facts::read(&cx, &self, required)).await?;
+        Ok(judge(&facts, &self.rest_of(&facts)))
+    }
+
     /// The minor releases on the way.
     pub(crate) fn ways(&self) -> Vec<Minor> {
         if !self.hops.is_empty() {
@@ -198,8 +220,21 @@ impl Activity for Preflight {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PreflightReport, ActivityError> {
-        let facts = Box::pin(Facts::read(&cx, &self)).await?;
-        Ok(judge(&facts, &self.rest_of(&facts)))
+        let own = RunActivities { required: vec![Self::card()], known: Vec::new() };
+        self.check(cx, Arc::new(own)).await
+    }
+}
+
+impl ClusterActivity for Preflight {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [REQUIRED_READS, OPTIONAL_READS, READ_GATES, &signer_permissions()].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -8,6 +8,8 @@ use windlass_cluster::views::{ClusterVersion, ConfigMap};
 use windlass_cluster::{Cluster, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{Permission, READ_GATES, READ_VERSION, within};
 use crate::text::requests::patch_line;
 use crate::update::release::Minor;
 
@@ -53,6 +55,33 @@ impl Activity for ReadGates {
         let (gates, acks) = read(cx.world()).await?;
         Ok(open_gates(&version, &gates, &acks))
     }
+}
+
+const ANSWER_GATES: &[Permission] = &[
+    within("openshift-config", "patch", "", "configmaps").named("admin-acks"),
+    within("openshift-config", "create", "", "configmaps"),
+];
+
+impl ClusterActivity for ReadGates {
+    const PLANNING: Planning<Self> = Planning::Predict(|_, plan| (plan.hops_done > 0).then(|| unknown_gates(plan.hops_done)));
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [READ_GATES, &[READ_VERSION]].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
+/// Stands for an acknowledgement whose key is known only once the hop before is done.
+pub const UNKNOWN_UNTIL_HOP: &str = "what the vendor then asks for";
+
+/// The gates of a later hop exist only once the hop before is done, so the plan names one in any case.
+fn unknown_gates(hops: u32) -> Gates {
+    let key = UNKNOWN_UNTIL_HOP.to_owned();
+    Gates { missing: vec![Gate { key, text: format!("Known once hop {hops} is done.") }], acknowledged: Vec::new() }
 }
 
 /// What is asked and what is answered, by key; both empty where the cluster has none.
@@ -136,6 +165,19 @@ impl Activity for AcknowledgeGate {
             outcome => drop(outcome?),
         }
         Ok(GateAcknowledged { key, already: false })
+    }
+}
+
+impl ClusterActivity for AcknowledgeGate {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [READ_GATES, ANSWER_GATES].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

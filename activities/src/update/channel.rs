@@ -6,7 +6,9 @@ use windlass_cluster::views::ClusterVersion;
 use windlass_cluster::{Channel, Cluster, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{offers_minor, updates_retrieved};
+use crate::rbac::{PATCH_VERSION, Permission, READ_VERSION, WAIT};
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::release::{Minor, Release};
 use crate::wait::{Wait, wait_for};
@@ -52,6 +54,19 @@ impl Activity for SetChannel {
             cx.world().patch::<ClusterVersion>(None, "version", &self.patch()).await?;
         }
         Ok(ChannelSet { channel: self.channel, before })
+    }
+}
+
+impl ClusterActivity for SetChannel {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_VERSION, PATCH_VERSION]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 
@@ -132,6 +147,19 @@ impl Activity for AwaitUpdatesRetrieved {
         let recommended = seen.snapshot.version().into_iter().flat_map(ClusterVersion::recommended);
         let recommended = recommended.map(|release| release.version.clone()).collect();
         Ok(UpdatesRetrieved { recommended, evidence: seen.evidence })
+    }
+}
+
+impl ClusterActivity for AwaitUpdatesRetrieved {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        WAIT.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

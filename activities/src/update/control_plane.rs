@@ -6,7 +6,9 @@ use windlass_cluster::views::{ClusterVersion, HistoryEntry};
 use windlass_cluster::{Cluster, Patch, Snapshot};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe, Timestamp};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Verdict, acceptance_limit, control_plane_done};
+use crate::rbac::{PATCH_VERSION, Permission, READ_VERSION, WAIT};
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::machine_health::changed_meanwhile;
 use crate::update::release::Release;
@@ -59,6 +61,19 @@ impl Activity for ReadUpdateState {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdateState, ActivityError> {
         Ok(UpdateState::of(&cx.world().must_get(None, "version").await?))
+    }
+}
+
+impl ClusterActivity for ReadUpdateState {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_VERSION]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 
@@ -158,6 +173,19 @@ impl Activity for RequestUpdate {
             Standing::Untouched(evidence) => Probe::DidNotHappen(evidence),
             Standing::Foreign(evidence) => Probe::CannotTell(evidence),
         })
+    }
+}
+
+impl ClusterActivity for RequestUpdate {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_VERSION, PATCH_VERSION]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 
@@ -286,6 +314,19 @@ impl Activity for AwaitControlPlane {
             evidence: seen.evidence,
             release: Release { version, image: self.release.image },
         })
+    }
+}
+
+impl ClusterActivity for AwaitControlPlane {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        WAIT.to_vec()
+    }
+
+    fn duration(&self, plan: &PlanState) -> Spread {
+        plan.hop
     }
 }
 

@@ -7,20 +7,16 @@
 //! A pool's `status.certExpirys` sets no deadline: it lists the signers that kubelets trust, most of which are replaced every
 //! few weeks, and it exists only since 4.14, where nodes get the successors without a rollout.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{ClusterVersion, MachineConfigPool, TlsSecret, View as _};
 use windlass_cluster::{Cluster, PoolName, Query};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Registry, Timestamp};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{LIST_POOLS, Permission, READ_VERSION, within};
 use crate::update::release::Minor;
-
-/// Registers the activities of this family.
-pub(crate) fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
-    registry.activity::<ReadDeadlines>(cluster)
-}
 
 /// A moment by which something must be done, and what happens otherwise.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -102,6 +98,23 @@ impl Activity for ReadDeadlines {
         }
         Ok(deadlines(&Facts { version, pools, signers, paused: self.paused }))
     }
+}
+
+impl ClusterActivity for ReadDeadlines {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [[READ_VERSION, LIST_POOLS].as_slice(), &signer_permissions()].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
+pub(crate) fn signer_permissions() -> [Permission; 3] {
+    SIGNERS.map(|(namespace, name, _)| within(namespace, "get", "", "secrets").named(name))
 }
 
 /// What deadlines are reckoned from.

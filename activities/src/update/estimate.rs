@@ -1,39 +1,13 @@
 //! How long steps take: from the cluster's own history where there is one, else from measured clusters.
 
-use std::sync::Arc;
-
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{ClusterVersion, HistoryEntry, HistoryState, nullable};
 use windlass_cluster::{Cluster, view};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Registry};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-/// Registers the activities of this family.
-pub(crate) fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
-    registry.activity::<ReadEstimates>(cluster)
-}
-
-/// How long something takes, in one of two cases and in nine of ten.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Spread {
-    /// Half of the cases take no longer.
-    pub p50_seconds: u64,
-    /// Nine of ten cases take no longer.
-    pub p90_seconds: u64,
-}
-
-impl Spread {
-    const fn minutes(p50: u64, p90: u64) -> Self {
-        Self { p50_seconds: p50 * 60, p90_seconds: p90 * 60 }
-    }
-
-    /// So many of them, one after the other. The slow case is slow each time: the rounds of a pool share their hardware and
-    /// their disruption budgets, so that they do not even out.
-    #[must_use]
-    pub const fn times(self, rounds: u64) -> Self {
-        Self { p50_seconds: self.p50_seconds.saturating_mul(rounds), p90_seconds: self.p90_seconds.saturating_mul(rounds) }
-    }
-}
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{CONFIG, Permission, READ_VERSION, on};
 
 /// How long the long steps take on a cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -161,6 +135,19 @@ impl Activity for ReadEstimates {
         let infrastructure: Option<Infrastructure> = cx.world().get(None, "cluster").await?;
         let platform = infrastructure.as_ref().and_then(Infrastructure::platform);
         Ok(Estimates::from_facts(&version.status.history, platform))
+    }
+}
+
+impl ClusterActivity for ReadEstimates {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_VERSION, on("get", CONFIG, "infrastructures").named("cluster")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -8,6 +8,9 @@ use windlass_cluster::views::{ClusterVersion, Conditions as _, MachineConfigPool
 use windlass_cluster::{Cluster, Query, membership, view};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{LIST_POOLS, Permission, READ_VERSION, on};
+
 /// Reads what a plan is pinned to.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReadInventory {}
@@ -68,6 +71,19 @@ impl Activity for ReadInventory {
             conditional: conditional(&version),
             layered: layered(installed.iter().map(View::name)),
         })
+    }
+}
+
+impl ClusterActivity for ReadInventory {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_VERSION, LIST_POOLS, on("list", "", "nodes"), on("list", "operators.coreos.com", "clusterserviceversions")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

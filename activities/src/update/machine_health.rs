@@ -6,6 +6,8 @@ use windlass_cluster::views::{MachineHealthCheck, View as _};
 use windlass_cluster::{CallError, Cluster, HealthCheckName, Patch, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, RunId};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{LIST_HEALTH_CHECKS, MACHINE, MACHINES, Permission, within};
 use crate::text::requests::{ASSUMED, patch_line};
 
 /// Where machine health checks live.
@@ -41,6 +43,22 @@ impl Activity for ListHealthChecks {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<HealthCheck>, ActivityError> {
         Ok(health_checks(cx.world()).await?.iter().map(described).collect())
+    }
+}
+
+const EDIT_HEALTH_CHECK: &[Permission] =
+    &[within(MACHINES, "get", MACHINE, "machinehealthchecks"), within(MACHINES, "patch", MACHINE, "machinehealthchecks")];
+
+impl ClusterActivity for ListHealthChecks {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![LIST_HEALTH_CHECKS]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 
@@ -122,6 +140,19 @@ impl Activity for PauseHealthCheck {
     }
 }
 
+impl ClusterActivity for PauseHealthCheck {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        EDIT_HEALTH_CHECK.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
 /// Two who pause at the same moment must not both believe that it was them, hence the resource version.
 fn pause(owner: &str, resource_version: Option<&str>) -> Patch {
     Patch::Merge(json!({"metadata": {"annotations": {PAUSED: owner}, "resourceVersion": resource_version}}))
@@ -179,6 +210,19 @@ impl Activity for ResumeHealthCheck {
             cx.world().patch::<MachineHealthCheck>(Some(NAMESPACE), name, &patch).await.map_err(changed_meanwhile)?;
         }
         Ok(outcome)
+    }
+}
+
+impl ClusterActivity for ResumeHealthCheck {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        EDIT_HEALTH_CHECK.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

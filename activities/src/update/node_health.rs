@@ -9,6 +9,7 @@ use windlass_cluster::views::{InstalledOperator, NodeHealthCheck, View as _};
 use windlass_cluster::{CallError, Cluster, HealthCheckName, Patch, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{Permission, on};
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::machine_health::{HealthCheckResumed, is_ours, owner_of};
@@ -65,6 +66,19 @@ impl Activity for ListNodeHealthChecks {
         let mut checks: Vec<_> = checks.iter().map(|check| NodeHealthCheckState::of(check, operator.as_ref())).collect();
         checks.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(checks)
+    }
+}
+
+impl ClusterActivity for ListNodeHealthChecks {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("list", GROUP, CHECKS), on("list", "operators.coreos.com", "clusterserviceversions")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 
@@ -134,6 +148,19 @@ impl Activity for PauseNodeHealthCheck {
     }
 }
 
+impl ClusterActivity for PauseNodeHealthCheck {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("get", GROUP, CHECKS), on("patch", GROUP, CHECKS)]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
 async fn write(cluster: &Cluster, check: &NodeHealthCheck, requests: &[String]) -> Result<(), CallError> {
     let patch = requesting(requests, check.metadata.resource_version.as_deref());
     cluster.patch::<NodeHealthCheck>(None, check.name(), &patch).await.map(drop)
@@ -187,15 +214,18 @@ impl Activity for ResumeNodeHealthCheck {
     }
 }
 
+impl ClusterActivity for ResumeNodeHealthCheck {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("get", GROUP, CHECKS), on("patch", GROUP, CHECKS)]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
 const GROUP: &str = "remediation.medik8s.io";
 const CHECKS: &str = "nodehealthchecks";
-const HOLD: [Permission; 2] = [on("get", GROUP, CHECKS), on("patch", GROUP, CHECKS)];
-
-/// What an activity of this family needs.
-pub(crate) fn needed_by(activity: &str) -> Option<Vec<Permission>> {
-    let is = |name: ActivityName| name.as_str() == activity;
-    if is(ListNodeHealthChecks::NAME) {
-        return Some(vec![on("list", GROUP, CHECKS), on("list", "operators.coreos.com", "clusterserviceversions")]);
-    }
-    (is(PauseNodeHealthCheck::NAME) || is(ResumeNodeHealthCheck::NAME)).then(|| HOLD.to_vec())
-}

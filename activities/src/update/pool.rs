@@ -8,7 +8,9 @@ use windlass_cluster::views::{MachineConfigPool, Node, View as _};
 use windlass_cluster::{Cluster, Patch, PoolName, Query, RenderedConfig, Snapshot, membership};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe, Timestamp};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Verdict, pool_rolled_out};
+use crate::rbac::{LIST_OS_CONFIGS, LIST_POOLS, MACHINE_CONFIG, Permission, WAIT, on};
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::image_mode::ImageMode;
 use crate::wait::{Wait, wait_for};
@@ -112,6 +114,22 @@ impl Activity for ListPools {
     }
 }
 
+const READ_POOL: Permission = on("get", MACHINE_CONFIG, "machineconfigpools");
+const PATCH_POOL: Permission = on("patch", MACHINE_CONFIG, "machineconfigpools");
+
+impl ClusterActivity for ListPools {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![LIST_POOLS]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
 /// Keeps a pool's nodes where they are while the control plane moves on.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PausePool {
@@ -160,6 +178,19 @@ impl Activity for PausePool {
         }
         let paused = set_paused(cx.world(), &self.pool, true).await?;
         Ok(PoolPaused { pool: PoolState::of(&paused), already: false })
+    }
+}
+
+impl ClusterActivity for PausePool {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_POOL, PATCH_POOL]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 
@@ -228,6 +259,19 @@ impl Activity for ReleasePool {
     }
 }
 
+impl ClusterActivity for ReleasePool {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_POOL, PATCH_POOL]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
 fn target(pool: &MachineConfigPool) -> &str {
     &pool.spec.configuration.name
 }
@@ -282,6 +326,19 @@ impl Activity for ReturnPool {
             set_paused(cx.world(), &self.pool, false).await?;
         }
         Ok(outcome)
+    }
+}
+
+impl ClusterActivity for ReturnPool {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_POOL, LIST_POOLS, PATCH_POOL, LIST_OS_CONFIGS, on("list", "", "nodes")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 
@@ -352,6 +409,19 @@ impl Activity for AwaitPool {
             return Err(ActivityError::transient("not-found", format!("pool {} no longer exists", rollout.input.pool)));
         };
         Ok(PoolRolledOut { pool: PoolState::of(pool), targets: rollout.targets, evidence: seen.evidence })
+    }
+}
+
+impl ClusterActivity for AwaitPool {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        WAIT.to_vec()
+    }
+
+    fn duration(&self, plan: &PlanState) -> Spread {
+        plan.pools.iter().find(|(name, _)| *name == self.pool).map_or(plan.node, |(_, rollout)| *rollout)
     }
 }
 

@@ -8,6 +8,8 @@ use windlass_cluster::views::{ClusterVersion, Conditions as _, Node, Status};
 use windlass_cluster::{Channel, Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{Permission, READ_GRAPH, READ_VERSION};
 use crate::update::channel::refuse_unoffered;
 use crate::update::graph::{Allowed, GraphQuery, NoPath, UpdateGraph, saved, service};
 use crate::update::target::follows;
@@ -133,6 +135,19 @@ impl Activity for ResolvePath {
             }
             Err(why) => self.without_graph(&version, from, &why),
         }
+    }
+}
+
+impl ClusterActivity for ResolvePath {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_GRAPH.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 
@@ -294,6 +309,26 @@ impl Activity for ResolveHop {
         newest_acceptable(&version, self.minor, &self.accept_risks)
             .ok_or_else(|| ActivityError::permanent("no-path", none_recommended(&version, self.minor)))
     }
+}
+
+impl ClusterActivity for ResolveHop {
+    const PLANNING: Planning<Self> = Planning::Predict(|hop, plan| (plan.hops_done > 0).then(|| unknown_release(hop.minor)));
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_VERSION]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
+/// A release that is pinned right before its hop has no version yet.
+fn unknown_release(minor: Minor) -> Release {
+    let mut version = minor.first();
+    version.pre = semver::Prerelease::new("newest").unwrap_or_default();
+    Release { version, image: "pinned right before its hop".to_owned() }
 }
 
 #[cfg(test)]

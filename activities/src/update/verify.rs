@@ -7,9 +7,11 @@ use windlass_cluster::views::{ClusterVersion, Condition, Conditions as _, Status
 use windlass_cluster::{Cluster, PoolName, Snapshot};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{
     Concern, Reason, Verdict, control_plane_done, nodes_healthy, operators_healthy, pool_rolled_out, pool_troubles,
 };
+use crate::rbac::{LIST_HEALTH_CHECKS, Permission, WAIT};
 use crate::text::requests::ASSUMED;
 use crate::update::machine_health::{described, health_checks, is_ours};
 use crate::update::release::{Minor, Release};
@@ -58,6 +60,19 @@ impl Activity for CheckHealth {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Healthy, ActivityError> {
         let seen = wait_for(&cx, SETTLED, |snapshot| healthy(snapshot, self.before_hop)).await?;
         Ok(Healthy { evidence: seen.evidence, samples: SETTLED.samples })
+    }
+}
+
+impl ClusterActivity for CheckHealth {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        WAIT.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::SETTLE
     }
 }
 
@@ -150,6 +165,19 @@ impl Activity for FinalVerification {
         }
         evidence.push("no machine health check is left paused".to_owned());
         Ok(Verified { release: self.release, evidence })
+    }
+}
+
+impl ClusterActivity for FinalVerification {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [WAIT, &[LIST_HEALTH_CHECKS]].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::SETTLE
     }
 }
 

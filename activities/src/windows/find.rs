@@ -1,19 +1,15 @@
 //! The window of a step, decided once and kept.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Registry};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::text::length_text;
 use super::{Calendar, CalendarError, Placement};
-
-/// Registers the activities of this family.
-pub(crate) fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
-    registry.activity::<FindWindow>(cluster)
-}
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::Permission;
 
 /// Finds the window of a step. The finding stands in the journal, so that a later database of time zones can't change the
 /// course of a run that has taken it.
@@ -42,6 +38,19 @@ impl Activity for FindWindow {
         // By the clock that waits for the window, not by the cluster's.
         let placed = self.calendar.place(cx.now(), Duration::from_secs(self.need_seconds));
         placed.map_err(|error| self.refusal(&error))
+    }
+}
+
+impl ClusterActivity for FindWindow {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        Vec::new()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -21,7 +21,6 @@ mod zone;
 pub use calendar::Calendar;
 pub use error::CalendarError;
 pub use find::FindWindow;
-pub(crate) use find::register;
 pub use place::Placement;
 pub use slot::{Blackout, Cron, Once, Slot};
 pub use spans::{Entry, Window};

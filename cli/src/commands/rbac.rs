@@ -3,11 +3,12 @@
 use clap::ValueEnum;
 use serde_json::{Value, json};
 use windlass_activities::ovn::OvnNamespace;
-use windlass_activities::rbac::{Grantee, bindings, roles_granting};
+use windlass_activities::rbac::{Grantee, Permission, bindings, on, roles_granting};
 use windlass_cluster::lease;
-use windlass_runner::roles::{self, Purpose, SNAPSHOT};
 use windlass_runner::{Failure, IN_CLUSTER};
+use windlass_sim::snapshot::{KINDS, Kept, Reach};
 use windlass_workflows::EUS_UPDATE;
+use windlass_workflows::roles::{self, Purpose};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -97,18 +98,26 @@ impl Args {
     }
 }
 
+/// What asks for the permissions of `windlass snapshot`.
+const SNAPSHOT: &str = "snapshot";
+
 /// The annotation that says what a role gives, where a comment can't go.
 const DESCRIPTION: &str = "kubernetes.io/description";
 
 pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     let workflow = &args.workflow;
-    let roles = roles::of(workflow, &args.kube_ovn_namespace).ok_or_else(|| {
-        let known = windlass_workflows::CATALOGUE.iter().map(|(name, _, _)| *name).collect::<Vec<_>>();
+    let roles = if workflow == SNAPSHOT {
+        Some(roles::of_command(KINDS.iter().flat_map(reads).collect()))
+    } else {
+        roles::of(workflow, &args.kube_ovn_namespace)
+    };
+    let roles = roles.ok_or_else(|| {
+        let known = windlass_workflows::CATALOGUE.iter().map(|known| known.name).collect::<Vec<_>>();
         let message = format!("there is no workflow {workflow}; choose one of {}, {SNAPSHOT}", known.join(", "));
         Failure::usage(message, format!("windlass rbac {}", known.first().unwrap_or(&EUS_UPDATE)))
     })?;
     let mut objects: Vec<Value> = Vec::new();
-    for (purpose, permissions) in roles.iter().filter(|(purpose, _)| args.wants(*purpose)) {
+    for (purpose, permissions) in roles.iter().filter(|(purpose, _)| args.wants(**purpose)) {
         let (suffix, gives) = purpose.described();
         for mut role in roles_granting(&format!("windlass-{workflow}{suffix}"), permissions) {
             role["metadata"]["annotations"] = json!({DESCRIPTION: gives});
@@ -126,7 +135,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     print(app, &objects)?;
     let is_left_out = |with: &&With| {
         let purpose = with.concerns();
-        purpose != Purpose::Hosts && !args.wants(purpose) && roles.iter().any(|(known, _)| *known == purpose)
+        purpose != Purpose::Hosts && !args.wants(purpose) && roles.contains_key(&purpose)
     };
     for option in With::value_variants().iter().filter(is_left_out).filter_map(With::to_possible_value) {
         app.ui.info(&format!("not included: --with {}", option.get_name()));
@@ -150,4 +159,16 @@ fn print(app: &App, objects: &[Value]) -> Result<(), Failure> {
         app.ui.yaml(object)?;
     }
     Ok(())
+}
+
+/// What a snapshot needs for one kind of object.
+fn reads(kept: &Kept) -> Vec<Permission> {
+    let group = kept.api_version.split_once('/').map_or("", |(group, _)| group);
+    match kept.scope {
+        Reach::All | Reach::Without(_) => vec![on("list", group, kept.plural)],
+        Reach::Named(names) | Reach::MetadataOf(names) => {
+            let get = on("get", group, kept.plural);
+            names.iter().map(|(namespace, name)| Permission { namespace: Some(namespace), ..get.named(name) }).collect()
+        }
+    }
 }

@@ -4,10 +4,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::Deserialize;
+use windlass_activities::card::Spread;
 use windlass_activities::preflight::{AcceptedCheck, acceptable};
 use windlass_activities::update::canary::CanarySpec;
 use windlass_activities::update::credentials::CredentialsSpec;
-use windlass_activities::update::estimate::{Estimates, Spread};
+use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::health::HealthProbes;
 use windlass_cluster::shell;
 use windlass_engine::Json;

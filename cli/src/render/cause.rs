@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use windlass_activities::condition::{Finding, PoolRollout, Severity, WaitReport};
+use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
 use windlass_activities::update::deadline::ReadDeadlines;
 use windlass_engine::view::{RunView, StepKind, StepView};
 use windlass_engine::{Activity as _, Progress, Timestamp};
-use windlass_workflows::foresight::LATER;
 use windlass_workflows::{PlannedStep, WINDOW_SIGNAL};
 
 use crate::output::format;
@@ -216,7 +216,7 @@ const ACKNOWLEDGE: &str = "acknowledge ";
 
 /// Whether a planned step is the step of a run: a plan is made by the workflow itself, so the words are the same.
 pub(crate) fn matches_planned(planned: &PlannedStep, started: &str) -> bool {
-    let unknown_then = planned.summary.ends_with(LATER) && started.starts_with(ACKNOWLEDGE);
+    let unknown_then = planned.summary.ends_with(UNKNOWN_UNTIL_HOP) && started.starts_with(ACKNOWLEDGE);
     planned.summary == started || unknown_then
 }
 

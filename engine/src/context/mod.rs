@@ -5,7 +5,7 @@ mod combine;
 mod steps;
 
 use std::future::Future;
-use std::panic::Location;
+use std::panic::{Location, RefUnwindSafe};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
@@ -38,16 +38,28 @@ use steps::Invocation;
 #[derive(Clone)]
 pub struct WorkflowContext {
     shared: Arc<Shared>,
+    activity_check: Option<ActivityCheck>,
 }
+
+type ActivityCheck = Arc<dyn Fn(&str) -> Result<(), String> + Send + Sync + RefUnwindSafe>;
 
 impl WorkflowContext {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared }
+        Self { shared, activity_check: None }
+    }
+
+    /// Restricts the activities that this context and its clones may [run](Self::run).
+    ///
+    /// `check` gets the name of each. If it returns an error, the run parks with that message and the activity is not scheduled.
+    #[must_use]
+    pub fn with_activity_check(self, check: impl Fn(&str) -> Result<(), String> + Send + Sync + RefUnwindSafe + 'static) -> Self {
+        Self { activity_check: Some(Arc::new(check)), ..self }
     }
 
     /// Runs an activity. Nothing is asked for until the call is first awaited.
     #[track_caller]
     pub fn run<A: Activity>(&self, activity: A) -> ActivityCall<A> {
+        self.check_activity(A::NAME.as_str());
         ActivityCall { invocation: self.invoke(A::NAME.as_str(), A::EFFECT), activity }
     }
 
@@ -72,6 +84,12 @@ impl WorkflowContext {
         let child =
             Json::of(input).and_then(|input| Json::of(&Child { workflow: workflow.to_owned(), key: key.to_owned(), input }));
         ChildCall(StepCall::new(self.invoke(CHILD, Effect::Declare), child).summary(format!("run {workflow} {key}")))
+    }
+
+    fn check_activity(&self, name: &str) {
+        if let Some(Err(message)) = self.activity_check.as_ref().map(|check| check(name)) {
+            self.shared.lock().violation.get_or_insert(message);
+        }
     }
 
     #[track_caller]

@@ -1,25 +1,28 @@
 //! The input of a run, whichever workflow it is for: what was asked, and what the plan pinned.
 
+use windlass_activities::ovn::check::CheckCentral;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::health::HealthProbes;
+use windlass_activities::update::release::ResolvePath;
+use windlass_activities::update::target::ResolveTarget;
 use windlass_activities::windows::Calendar;
 use windlass_cluster::PoolName;
 use windlass_engine::foresee::{Deed, Foresight};
 use windlass_engine::secrets::scrub;
-use windlass_engine::{Json, Timestamp};
+use windlass_engine::{Activity as _, ActivityName, Json, Timestamp};
 use windlass_workflows::cluster_update::ClusterUpdate;
 use windlass_workflows::eus_update::EusUpdate;
 use windlass_workflows::kuryr_to_ovn::KuryrMigration;
 use windlass_workflows::local::LocalUse;
 use windlass_workflows::network_migration::NetworkMigration;
 use windlass_workflows::ovn_central::{OvnCentralAdd, OvnCentralRemove, OvnCentralReplace, Pins};
+use windlass_workflows::roles::Purpose;
 use windlass_workflows::{
     CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE, OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN,
     Terms,
 };
 
 use crate::failure::{Failure, FailureClass};
-use crate::roles::Purpose;
 
 /// The input of a run.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -187,18 +190,21 @@ impl WorkflowInput {
     }
 
     /// With what a run was foreseen to find.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other results pin nothing")]
     pub(crate) fn pinned(mut self, foresight: &Foresight) -> Self {
         for deed in &foresight.deeds {
             let Deed::Activity { asked, result: Ok(output) } = &deed.what else { continue };
-            match (&mut self, asked.activity.as_str()) {
-                (Self::Eus(input), "resolve-path") => input.planned = output.to().ok(),
-                (Self::Cluster(input), "resolve-target") => input.planned = output.to().ok(),
-                (
-                    Self::Remove(OvnCentralRemove { terms, .. })
-                    | Self::Add(OvnCentralAdd { terms, .. })
-                    | Self::Replace(OvnCentralReplace { terms, .. }),
-                    "check-ovn-central",
-                ) => terms.planned = output.to().ok().as_ref().map(Pins::of),
+            let is = |name: ActivityName| asked.activity == name.as_str();
+            match &mut self {
+                Self::Eus(input) if is(ResolvePath::NAME) => input.planned = output.to().ok(),
+                Self::Cluster(input) if is(ResolveTarget::NAME) => input.planned = output.to().ok(),
+                Self::Remove(OvnCentralRemove { terms, .. })
+                | Self::Add(OvnCentralAdd { terms, .. })
+                | Self::Replace(OvnCentralReplace { terms, .. })
+                    if is(CheckCentral::NAME) =>
+                {
+                    terms.planned = output.to().ok().as_ref().map(Pins::of)
+                }
                 _ => {}
             }
         }

@@ -12,6 +12,7 @@ use windlass_engine::{ActivityError, Clock, Registry, Timestamp};
 use windlass_workflows::foresight::draft;
 use windlass_workflows::outline::{Outline, outline};
 use windlass_workflows::planning::{Findings, plan};
+use windlass_workflows::roles;
 
 use super::input::WorkflowInput;
 use super::open_run::BlockingRun;
@@ -19,7 +20,6 @@ use super::prepared::PreparedRun;
 use super::survey::{Survey, draft_failure};
 use crate::connect::ClusterAccess;
 use crate::failure::{Failure, FailureClass};
-use crate::roles;
 use crate::runner::{Runner, RunnerFuture};
 
 /// Plans and checks workflows on one cluster.

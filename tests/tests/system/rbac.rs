@@ -229,7 +229,7 @@ async fn the_roles_of_commands_are_what_they_use() {
 #[test]
 fn workflows_share_no_role_and_secrets_have_their_own() {
     let mut names = BTreeSet::new();
-    for workflow in windlass_workflows::CATALOGUE.iter().map(|known| known.0).chain(["snapshot"]) {
+    for workflow in windlass_workflows::CATALOGUE.iter().map(|known| known.name).chain(["snapshot"]) {
         assert!(granted(workflow).iter().all(|one| one.resource != "secrets"), "{workflow}");
         for role in roles(&format!("{workflow} --with canary,secrets")).iter().filter(|object| object["kind"] != "Namespace") {
             let name = text(&role["metadata"]["name"]);

@@ -10,16 +10,34 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use windlass_activities::kuryr::KuryrInventory;
 use windlass_activities::kuryr::capture::CaptureKuryr;
+use windlass_activities::kuryr::delete::DeleteCloudObject;
+use windlass_activities::kuryr::detach::{DetachSubnet, RemoveSubPorts};
+use windlass_activities::kuryr::finalizers::{DeleteGatewayService, RemoveFinalizers};
+use windlass_activities::kuryr::ports::DeletePorts;
 use windlass_activities::kuryr::remains::{KuryrRemains, ReportRemains};
+use windlass_activities::kuryr::sweep::SweepKuryr;
 use windlass_activities::network::NetworkPlugin;
 use windlass_engine::{Gate, WorkflowContext, WorkflowResult};
 
+use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::limits::WAIT_RETRIES;
 use crate::network_migration::{CaughtUp, Exchange, NetworkMigrated, NetworkMigration};
 use crate::retry_or_ask::retry_or_ask;
-use crate::temporary_changes::TemporaryChanges;
+use crate::temporary_changes::{HEALTH_CHECK_ACTIVITIES, TemporaryChanges};
 
 use clean_up::CleanUp;
+
+const ACTIVITIES: &[Activities] = &[Activities::Always(cards![
+    CaptureKuryr,
+    DeleteCloudObject,
+    DeleteGatewayService,
+    DeletePorts,
+    DetachSubnet,
+    RemoveFinalizers,
+    RemoveSubPorts,
+    ReportRemains,
+    SweepKuryr
+])];
 
 /// A project with ten thousand ports is listed within minutes.
 const CAPTURE_LIMIT: Duration = Duration::from_secs(30 * 60);
@@ -51,6 +69,15 @@ pub struct KuryrMigrated {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub follow_up: Vec<String>,
 }
+
+pub(crate) const KURYR_TO_OVN: Declaration = Declaration {
+    name: "kuryr-to-ovn",
+    revision: 1,
+    summary: "migrate the network from Kuryr to OVN-Kubernetes, and delete Kuryr's objects in the cloud",
+    activities: &[crate::network_migration::ACTIVITIES, HEALTH_CHECK_ACTIVITIES, ACTIVITIES],
+    scope: RoleScope::Migration { from: NetworkPlugin::Kuryr, to: NetworkPlugin::OvnKubernetes },
+    register: |declaration, registry| declaration.bind(registry, kuryr_to_ovn),
+};
 
 /// Migrates a cluster from Kuryr to OVN-Kubernetes.
 pub async fn kuryr_to_ovn(ctx: WorkflowContext, input: KuryrMigration) -> WorkflowResult<KuryrMigrated> {

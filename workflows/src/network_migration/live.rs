@@ -8,9 +8,13 @@ use windlass_engine::{Gate, WorkflowError, WorkflowResult};
 use super::adopt::ADOPT_GATE;
 use super::waits::{OPERATOR_LIMIT, rollout_limit};
 use super::{Exchange, OWED, Outage};
+use crate::declaration::{Activities, cards};
 use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::TemporaryChanges;
+
+pub(super) const ACTIVITIES: &[Activities] =
+    &[Activities::Conditional(cards![AwaitLivePhase, ConfigurePlugin, EndLiveMigration, StartLiveMigration])];
 
 /// The gate before the network operator takes over.
 const START_GATE: &str = "start-live-migration";

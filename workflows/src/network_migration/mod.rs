@@ -15,15 +15,66 @@ mod way_back;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::network::NetworkPlugin;
-use windlass_activities::network::check::MigrationReport;
-use windlass_activities::network::reboot::{Boot, RebootWay};
+use windlass_activities::network::backup::BackUpNetwork;
+use windlass_activities::network::check::{CheckMigration, MigrationReport};
+use windlass_activities::network::egress::AwaitEgress;
+use windlass_activities::network::infer::InferStep;
+use windlass_activities::network::operator::{AwaitNetworkOperator, EndMigration, PrepareMigration};
+use windlass_activities::network::policies::{BackUpHostPolicies, DeleteHostPolicy};
+use windlass_activities::network::prepared::CheckPrepared;
+use windlass_activities::network::reboot::{
+    ArmReboot, AwaitReboots, Boot, CheckLogins, CheckServers, ReadBoots, ReadServers, RebootServer, RebootWay,
+};
+use windlass_activities::network::remove::{AwaitNamespaceGone, ClearPluginSettings, DeleteNamespace};
 use windlass_activities::network::settings::{ClusterRange, Features, OvnSettings};
-use windlass_activities::windows::Calendar;
+use windlass_activities::network::stranded::AwaitPods;
+use windlass_activities::network::switch::{AwaitMultus, SwitchPlugin};
+use windlass_activities::network::tunnels::CheckTunnels;
+use windlass_activities::update::estimate::ReadEstimates;
+use windlass_activities::update::pool::{AwaitPool, ListPools};
+use windlass_activities::update::verify::CheckHealth;
+use windlass_activities::windows::{Calendar, FindWindow};
 use windlass_engine::{WorkflowContext, WorkflowResult};
 
-use crate::temporary_changes::TemporaryChanges;
+use crate::declaration::{Activities, Declaration, Purpose, RoleScope, cards};
+use crate::temporary_changes::{HEALTH_CHECK_ACTIVITIES, TemporaryChanges};
 
 pub(crate) use adopt::CaughtUp;
+
+/// What every migration and its plan run.
+pub(crate) const ACTIVITIES: &[Activities] = &[
+    Activities::Always(cards![
+        AwaitEgress,
+        AwaitMultus,
+        AwaitNamespaceGone,
+        AwaitNetworkOperator,
+        AwaitPods,
+        AwaitPool,
+        AwaitReboots,
+        BackUpHostPolicies,
+        BackUpNetwork,
+        CheckHealth,
+        CheckLogins,
+        CheckMigration,
+        CheckPrepared,
+        CheckServers,
+        CheckTunnels,
+        ClearPluginSettings,
+        DeleteHostPolicy,
+        DeleteNamespace,
+        EndMigration,
+        FindWindow,
+        ListPools,
+        PrepareMigration,
+        ReadBoots,
+        ReadEstimates,
+        ReadServers,
+        RebootServer,
+        SwitchPlugin
+    ]),
+    Activities::Optional(Purpose::Hosts, cards![ArmReboot]),
+    Activities::Optional(Purpose::AdoptProcedure, cards![InferStep]),
+];
 
 /// Under which key the unfinished migration is listed as owed.
 pub(crate) const OWED: &str = "network-migration";
@@ -72,10 +123,28 @@ pub struct NetworkMigrated {
     pub evidence: Vec<String>,
 }
 
+pub(crate) const SDN_TO_OVN: Declaration = Declaration {
+    name: "sdn-to-ovn",
+    revision: 1,
+    summary: "migrate the network from OpenShift SDN to OVN-Kubernetes, rebooting all nodes at once",
+    activities: &[ACTIVITIES, HEALTH_CHECK_ACTIVITIES, live::ACTIVITIES],
+    scope: RoleScope::Migration { from: NetworkPlugin::OpenShiftSdn, to: NetworkPlugin::OvnKubernetes },
+    register: |declaration, registry| declaration.bind(registry, sdn_to_ovn),
+};
+
 /// Migrates a cluster from OpenShift SDN to OVN-Kubernetes.
 pub async fn sdn_to_ovn(ctx: WorkflowContext, input: NetworkMigration) -> WorkflowResult<NetworkMigrated> {
     migrate(ctx, input, NetworkPlugin::OpenShiftSdn, NetworkPlugin::OvnKubernetes).await
 }
+
+pub(crate) const OVN_TO_SDN: Declaration = Declaration {
+    name: "ovn-to-sdn",
+    revision: 1,
+    summary: "migrate the network back from OVN-Kubernetes to OpenShift SDN",
+    activities: &[ACTIVITIES, HEALTH_CHECK_ACTIVITIES, live::ACTIVITIES, way_back::ACTIVITIES],
+    scope: RoleScope::Migration { from: NetworkPlugin::OvnKubernetes, to: NetworkPlugin::OpenShiftSdn },
+    register: |declaration, registry| declaration.bind(registry, ovn_to_sdn),
+};
 
 /// Migrates a cluster from OVN-Kubernetes back to OpenShift SDN.
 pub async fn ovn_to_sdn(ctx: WorkflowContext, input: NetworkMigration) -> WorkflowResult<NetworkMigrated> {

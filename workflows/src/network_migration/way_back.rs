@@ -6,14 +6,17 @@
 
 use windlass_activities::network::infer::{Inferred, Step};
 use windlass_activities::network::operator::POOL_NOT_PAUSED;
-use windlass_activities::update::pool::{PoolState, ReleasePool};
+use windlass_activities::update::pool::{PausePool, PoolState, ReleasePool, ReturnPool};
 use windlass_engine::{Gate, WorkflowError, WorkflowResult};
 
 use super::prepare::{FIRST_NODE_P90, PREPARE_GATE};
 use super::{Exchange, OWED};
+use crate::declaration::{Activities, cards};
 use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::TemporaryChanges;
 use crate::window::in_window;
+
+pub(super) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards![PausePool, ReleasePool, ReturnPool])];
 
 const ADVICE: &str =
     "To continue (unpaused before the switch, its nodes lose their network): windlass adopt-procedure ovn-to-sdn";

@@ -9,6 +9,7 @@ use windlass_cluster::NodeName;
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
 use super::{CentralChanged, CentralTerms, DISK_LIMIT, Exchange, look};
+use crate::declaration::{Declaration, RoleScope};
 use crate::retry_or_ask::retry_or_ask;
 
 /// What is to be done.
@@ -20,6 +21,15 @@ pub struct OvnCentralAdd {
     #[serde(default, skip_serializing_if = "CentralTerms::is_default")]
     pub terms: CentralTerms,
 }
+
+pub(crate) const OVN_CENTRAL_ADD: Declaration = Declaration {
+    name: "ovn-central-add",
+    revision: 1,
+    summary: "add a node to Kube-OVN's ovn-central, in both databases",
+    activities: &[super::ACTIVITIES],
+    scope: RoleScope::KubeOvn,
+    register: |declaration, registry| declaration.bind(registry, ovn_central_add),
+};
 
 /// Takes a member in.
 pub async fn ovn_central_add(ctx: WorkflowContext, input: OvnCentralAdd) -> WorkflowResult<CentralChanged> {

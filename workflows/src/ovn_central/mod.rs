@@ -14,24 +14,54 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use windlass_activities::ovn::backup::BackUpDatabase;
-use windlass_activities::ovn::central::{AwaitCentralRollout, SetCentralMembers};
+use windlass_activities::ovn::central::{AwaitCentralRollout, RemoveCentralPod, SetCentralMembers};
 use windlass_activities::ovn::check::{CentralReport, CheckCentral, Leaving};
-use windlass_activities::ovn::clients::Client;
-use windlass_activities::ovn::directory::{DatabaseDirectory, HostAccess, SweepHostPods};
+use windlass_activities::ovn::clients::{AwaitClient, Client, ListClients, ListStalePods, RestartOvsPod, SetDatabaseAddresses};
+use windlass_activities::ovn::directory::{DatabaseDirectory, HostAccess, LookAtDirectory, MoveDirectoryAside, SweepHostPods};
+use windlass_activities::ovn::kick::KickServer;
+use windlass_activities::ovn::label::LabelNode;
 use windlass_activities::ovn::members::AwaitMembers;
+use windlass_activities::ovn::monitor::MoveMonitor;
 use windlass_activities::ovn::{Database, OvnNamespace, Placement};
+use windlass_activities::windows::FindWindow;
 use windlass_cluster::NodeName;
 use windlass_cluster::shell::quote;
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
+pub(crate) use add::OVN_CENTRAL_ADD;
 pub use add::{OvnCentralAdd, ovn_central_add};
+pub(crate) use remove::OVN_CENTRAL_REMOVE;
 pub use remove::{OvnCentralRemove, ovn_central_remove};
+pub(crate) use replace::OVN_CENTRAL_REPLACE;
 pub use replace::{OvnCentralReplace, ovn_central_replace};
 pub use terms::{CentralTerms, Pins};
 
+use crate::declaration::{Activities, cards};
 use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
 use crate::window::in_window;
+
+/// What the three workflows run.
+const ACTIVITIES: &[Activities] = &[Activities::Always(cards![
+    AwaitCentralRollout,
+    AwaitClient,
+    AwaitMembers,
+    BackUpDatabase,
+    CheckCentral,
+    FindWindow,
+    KickServer,
+    LabelNode,
+    ListClients,
+    ListStalePods,
+    LookAtDirectory,
+    MoveDirectoryAside,
+    MoveMonitor,
+    RemoveCentralPod,
+    RestartOvsPod,
+    SetCentralMembers,
+    SetDatabaseAddresses,
+    SweepHostPods
+])];
 
 /// Both pods of a pair restart one after the other, each within a minute or two; images may have to be pulled.
 const ROLLOUT_LIMIT: Duration = Duration::from_secs(20 * 60);

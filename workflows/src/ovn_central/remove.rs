@@ -11,6 +11,7 @@ use windlass_cluster::NodeName;
 use windlass_engine::{Gate, WorkflowContext, WorkflowError, WorkflowResult};
 
 use super::{CentralChanged, CentralTerms, DISK_LIMIT, Exchange, kick_gate, look, question};
+use crate::declaration::{Declaration, RoleScope};
 use crate::retry_or_ask::retry_or_ask;
 
 /// What is to be done.
@@ -22,6 +23,15 @@ pub struct OvnCentralRemove {
     #[serde(default, skip_serializing_if = "CentralTerms::is_default")]
     pub terms: CentralTerms,
 }
+
+pub(crate) const OVN_CENTRAL_REMOVE: Declaration = Declaration {
+    name: "ovn-central-remove",
+    revision: 1,
+    summary: "remove a node from Kube-OVN's ovn-central, in both databases",
+    activities: &[super::ACTIVITIES],
+    scope: RoleScope::KubeOvn,
+    register: |declaration, registry| declaration.bind(registry, ovn_central_remove),
+};
 
 /// Takes a member out.
 pub async fn ovn_central_remove(ctx: WorkflowContext, input: OvnCentralRemove) -> WorkflowResult<CentralChanged> {

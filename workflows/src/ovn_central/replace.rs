@@ -8,6 +8,7 @@ use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 use super::add::joining;
 use super::remove::leaving;
 use super::{CentralChanged, CentralTerms, Exchange, look};
+use crate::declaration::{Declaration, RoleScope};
 
 /// What is to be done.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -23,6 +24,15 @@ pub struct OvnCentralReplace {
     #[serde(default, skip_serializing_if = "CentralTerms::is_default")]
     pub terms: CentralTerms,
 }
+
+pub(crate) const OVN_CENTRAL_REPLACE: Declaration = Declaration {
+    name: "ovn-central-replace",
+    revision: 1,
+    summary: "replace a node of Kube-OVN's ovn-central",
+    activities: &[super::ACTIVITIES],
+    scope: RoleScope::KubeOvn,
+    register: |declaration, registry| declaration.bind(registry, ovn_central_replace),
+};
 
 /// Exchanges a member.
 pub async fn ovn_central_replace(ctx: WorkflowContext, input: OvnCentralReplace) -> WorkflowResult<CentralChanged> {

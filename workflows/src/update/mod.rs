@@ -9,21 +9,62 @@ mod rollout;
 
 use std::future::Future;
 
+use windlass_activities::drain::CheckDrains;
+use windlass_activities::preflight::Preflight;
+use windlass_activities::update::admin_ack::{AcknowledgeGate, ReadGates};
 use windlass_activities::update::canary::{FindLeftWaves, Wave};
-use windlass_activities::update::channel::SetChannel;
-use windlass_activities::update::deadline::PausedPool;
-use windlass_activities::update::pool::{ListPools, PoolState};
-use windlass_activities::update::release::{Hop, Release};
-use windlass_activities::update::target::SetUpstream;
-use windlass_activities::update::verify::FinalVerification;
+use windlass_activities::update::channel::{AwaitUpdatesRetrieved, SetChannel};
+use windlass_activities::update::control_plane::{AwaitControlPlane, ReadUpdateState, RequestUpdate};
+use windlass_activities::update::deadline::{PausedPool, ReadDeadlines};
+use windlass_activities::update::estimate::ReadEstimates;
+use windlass_activities::update::health::ProbeHealth;
+use windlass_activities::update::inventory::ReadInventory;
+use windlass_activities::update::pool::{AwaitPool, ListPools, PausePool, PoolState, ReleasePool, ReturnPool};
+use windlass_activities::update::release::{Hop, Release, ResolveHop};
+use windlass_activities::update::target::{CheckDisconnected, CheckRisks, SetUpstream};
+use windlass_activities::update::verify::{CheckHealth, FinalVerification};
+use windlass_activities::windows::FindWindow;
 use windlass_cluster::{Channel, PoolName};
 use windlass_engine::{Approval, Either, WorkflowContext, WorkflowResult};
 
+use crate::declaration::{Activities, Purpose, cards};
 use crate::limits::{HEALTH_LIMIT, WAIT_RETRIES};
 use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::TemporaryChanges;
 use crate::terms::Terms;
 use before_window::Agreed;
+
+/// What both updates and their plans run.
+pub(crate) const ACTIVITIES: &[Activities] = &[
+    Activities::Always(cards![
+        AcknowledgeGate,
+        AwaitControlPlane,
+        AwaitPool,
+        AwaitUpdatesRetrieved,
+        CheckDrains,
+        CheckHealth,
+        CheckRisks,
+        FinalVerification,
+        FindLeftWaves,
+        FindWindow,
+        ListPools,
+        PausePool,
+        Preflight,
+        ProbeHealth,
+        ReadDeadlines,
+        ReadEstimates,
+        ReadGates,
+        ReadInventory,
+        ReadUpdateState,
+        ReleasePool,
+        RequestUpdate,
+        ResolveHop,
+        ReturnPool,
+        SetChannel,
+        SetUpstream
+    ]),
+    Activities::Optional(Purpose::Disconnected, cards![CheckDisconnected]),
+];
 
 /// Where an update goes, and on which terms.
 pub(crate) struct Update<'a> {

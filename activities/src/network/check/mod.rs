@@ -17,8 +17,12 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::NetworkPlugin;
 use super::egress::{Egress, ranges_unknown, stalls_live_rollback};
+use super::machines::INSTALL_CONFIG;
 use super::policies::{HostPolicy, in_the_way};
 use super::settings::{ClusterRange, Features, OvnSettings};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::network::rbac::{CHECK_FROM_SDN, CHECK_TO_OVN, FEATURE_GATES, HOST_POLICIES, LIST_EGRESS, READ_CONFIG, READ_OPERATOR};
+use crate::rbac::{CONFIG, MACHINE_CONFIG, Permission, on, within};
 use crate::update::pool::PoolState;
 use facts::NetworkFacts;
 
@@ -96,6 +100,42 @@ impl Activity for CheckMigration {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationReport, ActivityError> {
         let facts = Box::pin(NetworkFacts::read(cx.world(), self.from)).await?;
         Ok(self.judge(&facts))
+    }
+}
+
+const CHECK_REQUIRED: &[Permission] = &[
+    on("get", CONFIG, "infrastructures").named("cluster"),
+    READ_CONFIG,
+    READ_OPERATOR,
+    on("get", CONFIG, "clusterversions").named("version"),
+    on("list", MACHINE_CONFIG, "machineconfigpools"),
+    on("list", "", "nodes"),
+    on("list", "nmstate.io", HOST_POLICIES),
+    on("list", "nmstate.io", "nodenetworkstates"),
+    within("kube-system", "get", "", "configmaps").named(INSTALL_CONFIG.1),
+    on("get", "", "namespaces"),
+    // Egress router pods, wherever they are.
+    on("list", "", "pods"),
+];
+
+/// Without one of these, or of the next two lists, the check warns that it skipped the subject.
+const CHECK_OPTIONAL: &[Permission] = &[
+    within(PROBED_MTU.0, "get", "", "configmaps").named(PROBED_MTU.1),
+    on("list", "admissionregistration.k8s.io", "mutatingwebhookconfigurations"),
+    on("list", "admissionregistration.k8s.io", "validatingwebhookconfigurations"),
+    FEATURE_GATES,
+];
+
+impl ClusterActivity for CheckMigration {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [CHECK_REQUIRED, LIST_EGRESS, CHECK_OPTIONAL, CHECK_TO_OVN, CHECK_FROM_SDN].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -5,7 +5,10 @@ use windlass_cluster::Cluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{Egress, EgressObjects};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::network::NetworkPlugin;
+use crate::network::rbac::LIST_EGRESS;
+use crate::rbac::Permission;
 
 /// How soon the objects are listed again.
 const PAUSE: Duration = Duration::from_secs(10);
@@ -53,5 +56,18 @@ impl Activity for AwaitEgress {
             cx.progress(format!("not everything has been migrated yet: {}", astray.join("; ")));
             cx.sleep(PAUSE).await;
         }
+    }
+}
+
+impl ClusterActivity for AwaitEgress {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        LIST_EGRESS.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::RECONCILE
     }
 }

@@ -10,6 +10,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::NetworkPlugin;
 use super::reboot::Boots;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::network::rbac::{EXEC_ON_HOSTS, READ_CONFIG, READ_OPERATOR};
+use crate::rbac::{CONFIG, MACHINE_CONFIG, Permission, on};
 use crate::update::pool::PoolState;
 
 /// Finds out how far a migration has come, whoever made its steps; changes nothing.
@@ -90,5 +93,29 @@ impl Activity for InferStep {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Inferred, ActivityError> {
         let picture = picture::take(&cx, self.from, self.to).await?;
         Ok(decide::decide(&picture))
+    }
+}
+
+const READ_PROGRESS: &[Permission] = &[
+    READ_CONFIG,
+    READ_OPERATOR,
+    on("list", CONFIG, "clusteroperators"),
+    on("list", MACHINE_CONFIG, "machineconfigpools"),
+    on("get", MACHINE_CONFIG, "machineconfigs"),
+    on("list", "", "nodes"),
+    on("get", "", "namespaces"),
+    on("get", "apps", "daemonsets"),
+];
+
+impl ClusterActivity for InferStep {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [READ_PROGRESS, EXEC_ON_HOSTS].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }

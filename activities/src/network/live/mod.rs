@@ -11,6 +11,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::switch::PluginSwitched;
 use super::{CLUSTER, NetworkPlugin};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::network::rbac::{PATCH_CONFIG, READ_CONFIG, READ_OPERATOR};
+use crate::rbac::Permission;
 use crate::text::requests::patch_line;
 
 pub use phase::LivePhase;
@@ -93,6 +96,19 @@ impl Activity for StartLiveMigration {
     }
 }
 
+impl ClusterActivity for StartLiveMigration {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_CONFIG, READ_OPERATOR, PATCH_CONFIG]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
 /// Removes the annotation, which would turn the next change of `spec.networkType` into another live migration.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct EndLiveMigration {
@@ -143,5 +159,18 @@ impl Activity for EndLiveMigration {
             cx.world().patch::<ClusterNetwork>(None, CLUSTER, &Self::patch()).await?;
         }
         Ok(LiveMigrationEnded { already })
+    }
+}
+
+impl ClusterActivity for EndLiveMigration {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_CONFIG, PATCH_CONFIG]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }

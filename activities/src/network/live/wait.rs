@@ -12,7 +12,10 @@ use super::super::operator::{NetworkApplied, OPERATOR_LOG};
 use super::super::{CLUSTER, NetworkPlugin};
 use super::phase::{LivePhase, is_in_progress};
 use super::{ANNOTATION, is_annotated};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Concern, Reason, Verdict, pool_rolled_out};
+use crate::network::rbac::READ_CONFIG;
+use crate::rbac::{CONFIG, Permission, WAIT, on};
 use crate::text::requests::ASSUMED;
 use crate::wait::{Wait, wait_for};
 
@@ -56,6 +59,19 @@ impl Activity for AwaitLivePhase {
             explained = explain => drop(explained?),
         }
         Ok(NetworkApplied { evidence: format!("the network operator reports that {}", self.goal()) })
+    }
+}
+
+impl ClusterActivity for AwaitLivePhase {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [WAIT, &[READ_CONFIG, on("get", CONFIG, "clusteroperators").named("network")]].concat()
+    }
+
+    fn duration(&self, plan: &PlanState) -> Spread {
+        if self.phase.reboots() { plan.pools.iter().map(|(_, rollout)| *rollout).sum() } else { Spread::DAEMON_ROLLOUT }
     }
 }
 

@@ -11,6 +11,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::daemon::{DAEMON, NAMESPACE};
 use super::host::{Found, Host};
 use super::{Boot, HostAccess};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::network::rbac::EXEC_ON_HOSTS;
+use crate::rbac::Permission;
 
 /// A host whose time has come is told to reboot after so long, for the answer to be heard.
 const AT_ONCE: Duration = Duration::from_secs(10);
@@ -104,6 +107,19 @@ impl Activity for ArmReboot {
             host.shell()
         );
         Err(ActivityError::transient("not-armed", message))
+    }
+}
+
+impl ClusterActivity for ArmReboot {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        EXEC_ON_HOSTS.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

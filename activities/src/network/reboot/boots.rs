@@ -7,6 +7,9 @@ use windlass_cluster::views::{Node, View as _};
 use windlass_cluster::{Cluster, NodeName, Query, ServerId};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{Permission, on};
+
 /// A node and the boot that it is in.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Boot {
@@ -79,5 +82,18 @@ impl Activity for ReadBoots {
             control_plane: control_plane.into_iter().map(Boot::of).collect(),
             workers: workers.into_iter().map(Boot::of).collect(),
         })
+    }
+}
+
+impl ClusterActivity for ReadBoots {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("list", "", "nodes")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }

@@ -12,6 +12,8 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::Boot;
 use super::ssh::BOOT_ID;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{Permission, on};
 
 /// Logs in to every host, by the way in which it is to be told later, and asks it which boot it is in.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -49,6 +51,19 @@ impl Activity for CheckLogins {
             format!("{names} can't be rebooted over ssh as {}: {cause}; fix that, or choose --reboot-by daemon", self.user)
         });
         Ok(Logins { hosts: u32::try_from(boots.len()).unwrap_or(u32::MAX), blockers: blockers.collect() })
+    }
+}
+
+impl ClusterActivity for CheckLogins {
+    const PLANNING: Planning<Self> = Planning::Check(|logins: &mut Logins| &mut logins.blockers);
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("list", "", "nodes")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -13,6 +13,8 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::HostServer;
 use super::server_status::Seen;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
 
 /// A request whose answer was lost may still be on its way for so long: the balancers in front of a cloud's services give one up after a
@@ -104,6 +106,19 @@ impl Activity for RebootServer {
                 Standing::Idle(_) | Standing::Off(_) | Standing::Busy(_) => cx.sleep(PAUSE).await,
             }
         }
+    }
+}
+
+impl ClusterActivity for RebootServer {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("get", "", "nodes")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

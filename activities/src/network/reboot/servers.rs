@@ -9,6 +9,8 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::login::by_cause;
 use super::server_status::Seen;
 use super::{Boot, Boots, Logins};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{Permission, on};
 
 /// So many servers are read at a time: a cloud's services answer a few dozen requests a second.
 const AT_ONCE: usize = 8;
@@ -52,6 +54,19 @@ impl Activity for CheckServers {
             .into_iter()
             .map(|trouble| format!("{trouble}; fix that, or choose another --reboot-by"));
         Ok(Logins { hosts: u32::try_from(boots.len()).unwrap_or(u32::MAX), blockers: blockers.collect() })
+    }
+}
+
+impl ClusterActivity for CheckServers {
+    const PLANNING: Planning<Self> = Planning::Check(|logins: &mut Logins| &mut logins.blockers);
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("list", "", "nodes")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 
@@ -106,6 +121,19 @@ impl Activity for ReadServers {
         let mut workers: Vec<HostServer> = found.into_iter().flatten().collect();
         let control_plane = workers.split_off(self.boots.workers.len());
         Ok(HostServers { control_plane, workers })
+    }
+}
+
+impl ClusterActivity for ReadServers {
+    const PLANNING: Planning<Self> = Planning::Predict(|read, _| Some(read.foreseen()));
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        Vec::new()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -9,7 +9,9 @@ use windlass_cluster::{Cluster, Snapshot};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{Boot, reachability};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Reason, Verdict};
+use crate::rbac::{Permission, WAIT};
 use crate::text::requests::ASSUMED;
 use crate::wait::{Wait, wait_for};
 
@@ -64,6 +66,21 @@ impl Activity for AwaitReboots {
             Some(Boot::of(node))
         });
         Ok(Rebooted { boots: boots.collect(), evidence: seen.evidence })
+    }
+}
+
+impl ClusterActivity for AwaitReboots {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        WAIT.to_vec()
+    }
+
+    fn duration(&self, plan: &PlanState) -> Spread {
+        let interval = Spread::seconds(plan.reboot_interval_seconds.into());
+        let intervals = self.boots.len().saturating_sub(1) as u64;
+        Spread::REBOOT_ALL.plus(interval.times(intervals))
     }
 }
 

@@ -7,10 +7,13 @@ use windlass_cluster::{Cluster, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{CONTAINER, NAME as DEPLOYMENT, NODE_IPS, changed, permitted, told};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::label::NodeLabel;
 use crate::ovn::placement::{self, planned_switch, switch_patch};
+use crate::ovn::rbac::{PATCH_DEPLOYMENT, READ_CENTRAL};
 use crate::ovn::template::{Told, change_in_words};
 use crate::ovn::{Act, Central, CentralPod, OvnNamespace, list};
+use crate::rbac::Permission;
 use crate::text::requests::patch_line;
 use crate::update::machine_health::changed_meanwhile;
 
@@ -77,6 +80,19 @@ impl Activity for SetCentralMembers {
         let set: Deployment =
             cx.world().patch(Some(self.namespace.as_str()), DEPLOYMENT, &patch).await.map_err(changed_meanwhile)?;
         Ok(CentralSet { generation: set.generation(), already: false })
+    }
+}
+
+impl ClusterActivity for SetCentralMembers {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [READ_CENTRAL, &[PATCH_DEPLOYMENT]].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -7,7 +7,10 @@ use windlass_cluster::{Cluster, NodeName, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::permitted;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::ovn::rbac::{DELETE_POD, READ_CENTRAL};
 use crate::ovn::{Act, OvnNamespace};
+use crate::rbac::Permission;
 
 /// Deletes every pod of ovn-central on a node that is a member of neither database any more, each by its uid.
 ///
@@ -65,6 +68,19 @@ impl Activity for RemoveCentralPod {
             }
         }
         Ok(PodRemoved { already })
+    }
+}
+
+impl ClusterActivity for RemoveCentralPod {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [READ_CENTRAL, &[DELETE_POD]].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

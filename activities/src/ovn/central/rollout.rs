@@ -7,9 +7,12 @@ use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{CONTAINER, NAME as DEPLOYMENT, NODE_IPS, changed, told};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::ovn::rbac::{LIST_PODS, READ_DEPLOYMENT};
 use crate::ovn::rollout::{Progress, of_deployment, troubles};
 use crate::ovn::template::Told;
 use crate::ovn::{OvnNamespace, list};
+use crate::rbac::Permission;
 
 /// A member needs some ten seconds to come back.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(2);
@@ -69,6 +72,19 @@ impl Activity for AwaitCentralRollout {
             cx.progress(format!("ovn-central: {why}"));
             cx.sleep(BETWEEN_LOOKS).await;
         }
+    }
+}
+
+impl ClusterActivity for AwaitCentralRollout {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_DEPLOYMENT, LIST_PODS]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::POD_ROLLOUT
     }
 }
 

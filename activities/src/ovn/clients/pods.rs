@@ -12,9 +12,12 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::rollout::Look;
 use super::workload::{Found, Pods};
 use super::{Client, OVN_DB_IPS, Workload, unreadable};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::central::PodRemoved;
+use crate::ovn::rbac::{DELETE_POD, READ_CLIENT};
 use crate::ovn::rollout::troubles;
 use crate::ovn::template::Told;
+use crate::rbac::Permission;
 
 /// OVS on a node is up again within seconds; every look is two lists.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(2);
@@ -68,6 +71,19 @@ impl Activity for ListStalePods {
             OvsPod { name: pod.name().to_owned(), uid: pod.uid_text().to_owned(), node }
         };
         Ok(stale.map(described).collect())
+    }
+}
+
+impl ClusterActivity for ListStalePods {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_CLIENT.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 
@@ -136,6 +152,19 @@ impl Activity for RestartOvsPod {
                 Next::Wait(why) => self.wait(&cx, until, why).await?,
             }
         }
+    }
+}
+
+impl ClusterActivity for RestartOvsPod {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [READ_CLIENT, &[DELETE_POD]].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::POD_RESTART
     }
 }
 

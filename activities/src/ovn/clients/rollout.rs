@@ -11,8 +11,11 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::workload::{Found, Pods};
 use super::{Client, OVN_DB_IPS, changed, unreadable};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::ovn::rbac::READ_CLIENT;
 use crate::ovn::rollout::{Progress, is_observed, of_daemon_set, of_deployment, troubles};
 use crate::ovn::template::Told;
+use crate::rbac::Permission;
 
 /// A pod needs some seconds to come up.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(2);
@@ -83,6 +86,19 @@ impl Activity for AwaitClient {
             cx.progress(why);
             cx.sleep(BETWEEN_LOOKS).await;
         }
+    }
+}
+
+impl ClusterActivity for AwaitClient {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_CLIENT.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::POD_ROLLOUT
     }
 }
 

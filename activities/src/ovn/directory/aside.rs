@@ -8,8 +8,11 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::host::{Host, Place};
 use super::{DatabaseDirectory, HostAccess};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::central::permitted;
+use crate::ovn::rbac::{REACH_DISK, READ_CENTRAL};
 use crate::ovn::{Act, CentralPod, OvnNamespace};
+use crate::rbac::Permission;
 
 /// Moves the directory of the databases aside on a node that is a member of neither any more.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -68,6 +71,19 @@ impl Activity for MoveDirectoryAside {
         let host = Host::new(&cx, self.place(&directory), &self.access)?;
         let moved = self.moved(&cx, &host, &directory).await;
         host.close(moved).await
+    }
+}
+
+impl ClusterActivity for MoveDirectoryAside {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [READ_CENTRAL, REACH_DISK].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::COPY
     }
 }
 

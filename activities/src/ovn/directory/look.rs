@@ -6,7 +6,10 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::host::{Host, Place};
 use super::{DatabaseDirectory, HostAccess};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::OvnNamespace;
+use crate::ovn::rbac::{REACH_DISK, READ_CENTRAL};
+use crate::rbac::Permission;
 
 /// Lists what a database of an earlier membership left on a node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -62,6 +65,19 @@ impl Activity for LookAtDirectory {
         let host = Host::new(&cx, place, &self.access)?;
         let found = found(&host, place).await;
         host.close(found).await
+    }
+}
+
+impl ClusterActivity for LookAtDirectory {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [READ_CENTRAL, REACH_DISK].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::COPY
     }
 }
 

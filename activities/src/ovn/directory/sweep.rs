@@ -7,7 +7,10 @@ use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
 use super::pod::{OURS, RUN};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::OvnNamespace;
+use crate::ovn::rbac::{DELETE_POD, LIST_PODS};
+use crate::rbac::Permission;
 
 /// A request that was on its way when its attempt was broken off arrives within seconds.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(2);
@@ -74,6 +77,19 @@ impl Activity for SweepHostPods {
             still_there(&cx, &pods, until)?;
             cx.sleep(BETWEEN_LOOKS).await;
         }
+    }
+}
+
+impl ClusterActivity for SweepHostPods {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![LIST_PODS, DELETE_POD]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -128,7 +128,11 @@ const SIGNERS: [(&str, &str); 3] = [
 
 impl Facts {
     /// Reads them, saying what is being read.
-    pub async fn read(cx: &ActivityContext<Cluster>, plan: &Preflight) -> Result<Self, ActivityError> {
+    pub async fn read(
+        cx: &ActivityContext<Cluster>,
+        plan: &Preflight,
+        required: BTreeSet<Permission>,
+    ) -> Result<Self, ActivityError> {
         let cluster = cx.world();
         let say = |what: &str| cx.progress(format!("reading {what}"));
         let all = Query::default();
@@ -142,7 +146,7 @@ impl Facts {
         facts.pools = patiently!(cx, cluster.list(&all))?;
         facts.nodes = patiently!(cx, cluster.list(&all))?;
         facts.look_around(cx, say).await?;
-        facts.look_further(cx, plan, say).await?;
+        facts.look_further(cx, plan, required, say).await?;
         (facts.now, facts.clock_skew) = (cluster.time(), cluster.clock_skew());
         Ok(facts)
     }

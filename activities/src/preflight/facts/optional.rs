@@ -10,6 +10,7 @@ use windlass_cluster::{CallError, Cluster, Query, lease};
 use windlass_engine::{Activity, ActivityContext, ActivityError, FailureKind};
 
 use super::{Facts, Look, Replicas, Signed, patiently};
+use crate::card::ClusterActivity as _;
 use crate::preflight::Preflight;
 use crate::rbac::{self, Permission};
 use crate::update::credentials::{CredentialsState, ReadCredentials};
@@ -33,6 +34,7 @@ impl Facts {
         &mut self,
         cx: &ActivityContext<Cluster>,
         plan: &Preflight,
+        mut required: BTreeSet<Permission>,
         say: impl Fn(&str),
     ) -> Result<(), ActivityError> {
         let cluster = cx.world();
@@ -59,11 +61,10 @@ impl Facts {
         self.services = listed(cx, &all).await?;
         self.replicas = Look::of(replicas(cx).await)?;
         say("the permissions of this login");
-        let mut asked = plan.asked_permissions();
         if !self.node_health_checks.all().is_empty() {
-            asked.extend(rbac::needed_by(PauseNodeHealthCheck::NAME.as_str()).into_iter().flatten());
+            required.extend(PauseNodeHealthCheck::permissions());
         }
-        self.denied = Look::of(patiently!(cx, rbac::lacking(cluster, &asked)))?;
+        self.denied = Look::of(patiently!(cx, rbac::lacking(cluster, &required)))?;
         self.signed = signed(cx, plan).await?;
         self.credentials = credentials(cx).await?;
         self.alerts = alerts(cx, plan.prometheus.as_ref()).await?;
@@ -187,18 +188,5 @@ async fn alerts(
         Ok(well) => Ok(Look::Seen(Ok(well.evidence))),
         Err(error) if error.kind == FailureKind::Permanent => Ok(Look::Seen(Err(error.message))),
         Err(error) => Ok(Look::Unreadable(error.message)),
-    }
-}
-
-impl Preflight {
-    /// The permissions of every activity of the run, without those for which the preflight has no need.
-    fn asked_permissions(&self) -> BTreeSet<Permission> {
-        let optional: BTreeSet<Permission> = rbac::PREFLIGHT_OPTIONAL.into_iter().collect();
-        let permissions: Vec<Permission> = if self.activities.is_empty() {
-            rbac::UPDATE_ACTIVITIES.iter().filter_map(|name| rbac::needed_by(name.as_str())).flatten().collect()
-        } else {
-            self.activities.iter().filter_map(|name| rbac::needed_by(name)).flatten().collect()
-        };
-        permissions.into_iter().filter(|permission| !optional.contains(permission) && !permission.is_on_secrets()).collect()
     }
 }

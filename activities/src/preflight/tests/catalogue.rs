@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::*;
+use crate::update::pool::PausePool;
 
 /// Changes a healthy cluster or the plan and compares one check: verdict, then evidence.
 pub(super) fn look(id: &str, edit: impl FnOnce(&mut Facts, &mut Preflight), expect: &str) {
@@ -81,7 +82,7 @@ fn p01_the_way_must_fit_the_cluster() {
 
 #[test]
 fn p02_a_missing_permission_is_named() {
-    let lacking = crate::rbac::needed_by("pause-pool").unwrap().into_iter().find(|one| one.verb == "patch");
+    let lacking = PausePool::permissions().into_iter().find(|one| one.verb == "patch");
     look(
         "access",
         |facts, _| facts.denied = Look::Seen(lacking.into_iter().collect()),

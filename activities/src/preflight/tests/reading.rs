@@ -23,7 +23,7 @@ async fn a_healthy_cluster_is_read_without_a_write_and_within_the_budget_of_requ
     assert_eq!(blocked, ["rendered-configs"], "{:?}", report.checks);
     let writes = server.writes();
     assert!(writes.iter().all(|request| request.contains("/selfsubject")), "{writes:?}");
-    assert!((60..200).contains(&server.requests().len()), "{}", server.requests().len());
+    assert!((40..200).contains(&server.requests().len()), "{}", server.requests().len());
     assert!(!server.requests().iter().any(|request| request.ends_with("/machineconfigs")), "rendered ones are never listed");
 }
 

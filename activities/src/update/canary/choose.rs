@@ -7,6 +7,8 @@ use super::capacity::crowded;
 use super::select::choose;
 use super::spec::CanarySpec;
 use super::wave::Wave;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{Permission, READ_WAVES};
 use crate::update::image_mode::ImageMode;
 
 /// Chooses the nodes of each wave, and refuses waves that cannot be.
@@ -56,5 +58,18 @@ impl Activity for ChooseWaves {
         let pods: Vec<Pod> = cx.world().list(&Query::default()).await?;
         let crowded = crowded(&waves.waves, self.spec.on_failure, &nodes, &pods);
         if crowded.is_empty() { Ok(waves) } else { Err(corrected(crowded)) }
+    }
+}
+
+impl ClusterActivity for ChooseWaves {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_WAVES.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }

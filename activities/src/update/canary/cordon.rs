@@ -5,6 +5,8 @@ use windlass_cluster::{Cluster, NodeName, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::wave::{OWNER, owner_of};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{EDIT_NODE, Permission};
 use crate::update::machine_health::changed_meanwhile;
 
 /// Keeps new pods from a node, in the name of the run.
@@ -58,6 +60,19 @@ impl Activity for CordonNode {
     }
 }
 
+impl ClusterActivity for CordonNode {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        EDIT_NODE.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
 /// Lets pods onto a node again, if it was this run that cordoned it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UncordonNode {
@@ -108,5 +123,18 @@ impl Activity for UncordonNode {
         }));
         cx.world().patch::<Node>(None, self.node.as_str(), &patch).await.map_err(changed_meanwhile)?;
         Ok(NodeUncordoned::Uncordoned)
+    }
+}
+
+impl ClusterActivity for UncordonNode {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        EDIT_NODE.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }

@@ -7,7 +7,9 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::form::{check_same, labelled, not_moved};
 use super::wave::{CanaryNode, OWNER, Wave, collection, owner_of};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Reason, Verdict, configuring, not_ready};
+use crate::rbac::{EDIT_NODE, MACHINE_CONFIG, Permission, READ_WAVES, WAIT, on};
 use crate::text::plural::count;
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::image_mode::ImageMode;
@@ -58,6 +60,25 @@ impl Activity for ReadWave {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaveState, ActivityError> {
         look(cx.world(), &self.wave, &owner_of(cx.attempt().run)).await
+    }
+}
+
+const DELETE_POOL: &[Permission] =
+    &[on("get", MACHINE_CONFIG, "machineconfigpools"), on("delete", MACHINE_CONFIG, "machineconfigpools")];
+
+impl ClusterActivity for ReadWave {
+    const PLANNING: Planning<Self> = Planning::Predict(|read, _| {
+        // The wave does not exist yet when the plan is made.
+        Some(WaveState::Movable { uid: Some("known once it is made".to_owned()), wave: read.wave })
+    });
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_WAVES.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 
@@ -199,6 +220,19 @@ impl Activity for UnlabelWave {
     }
 }
 
+impl ClusterActivity for UnlabelWave {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [READ_WAVES, EDIT_NODE].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
 /// Waits until the nodes of a wave are back in the pool that they came from.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitWaveDissolved {
@@ -236,6 +270,19 @@ impl Activity for AwaitWaveDissolved {
             seen.snapshot.nodes.get(was.name.as_str()).is_some_and(|node| node.status.node_info.boot_id != was.boot_id)
         });
         Ok(Dissolved { rebooted: rebooted.map(|node| node.name.clone()).collect(), evidence: seen.evidence })
+    }
+}
+
+impl ClusterActivity for AwaitWaveDissolved {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        WAIT.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::RECONCILE
     }
 }
 
@@ -301,6 +348,19 @@ impl Activity for DeleteWavePool {
             Err(error) if error.is_not_found() => Ok(WavePoolDeleted { already: true }),
             Err(error) => Err(changed_meanwhile(error)),
         }
+    }
+}
+
+impl ClusterActivity for DeleteWavePool {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [READ_WAVES, DELETE_POOL].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

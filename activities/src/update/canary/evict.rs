@@ -6,7 +6,9 @@ use windlass_cluster::views::{Node, Pod, View as _};
 use windlass_cluster::{CallError, Cluster, Failure, NodeName, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::drain::explain_blocked_drain;
+use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
 
 /// Budgets move as pods come up elsewhere, which takes them some seconds.
@@ -79,6 +81,24 @@ impl Activity for DrainNode {
             cx.progress(format!("node {}: {} pods evicted, {} still on it", self.node, gone.len(), on_it.movable.len()));
             cx.sleep(BETWEEN_ROUNDS).await;
         }
+    }
+}
+
+impl ClusterActivity for DrainNode {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![
+            on("get", "", "nodes"),
+            on("list", "", "pods"),
+            on("list", "policy", "poddisruptionbudgets"),
+            on("create", "", "pods/eviction"),
+        ]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

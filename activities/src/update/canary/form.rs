@@ -5,7 +5,9 @@ use windlass_cluster::{Cluster, NodeName, Patch, PoolName, Snapshot, membership}
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::wave::Wave;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Concern, Reason, Verdict, configuring, pool_rolled_out, pool_troubles};
+use crate::rbac::{EDIT_NODE, Permission, WAIT};
 use crate::text::plural::count;
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::wait::{Wait, wait_for};
@@ -46,6 +48,19 @@ impl Activity for AwaitWaveRendered {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaveRendered, ActivityError> {
         let seen = wait_for(&cx, Wait::default(), |snapshot| rendered(snapshot, &self.wave)).await?;
         Ok(WaveRendered { evidence: seen.evidence })
+    }
+}
+
+impl ClusterActivity for AwaitWaveRendered {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        WAIT.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::RECONCILE
     }
 }
 
@@ -146,6 +161,19 @@ impl Activity for LabelWave {
     }
 }
 
+impl ClusterActivity for LabelWave {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        EDIT_NODE.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
 /// Puts a node into the pool of a wave, or takes it out.
 pub(super) fn labelled(wave: &Wave, inside: bool) -> Patch {
     Patch::Merge(json!({"metadata": {"labels": {&wave.label: inside.then_some("")}}}))
@@ -182,6 +210,19 @@ impl Activity for AwaitWaveFormed {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaveFormed, ActivityError> {
         let seen = wait_for(&cx, Wait::default(), |snapshot| formed(snapshot, &self.wave)).await?;
         Ok(WaveFormed { evidence: seen.evidence })
+    }
+}
+
+impl ClusterActivity for AwaitWaveFormed {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        WAIT.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::RECONCILE
     }
 }
 

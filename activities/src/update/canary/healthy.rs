@@ -5,7 +5,9 @@ use windlass_cluster::{Cluster, Snapshot};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
 use super::wave::Wave;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::Verdict;
+use crate::rbac::{Permission, WAIT};
 use crate::text::requests::ASSUMED;
 use crate::update::verify::{SETTLED, healthy};
 use crate::wait::wait_for;
@@ -46,6 +48,19 @@ impl Activity for AwaitWaveHealthy {
         let until = cx.now().plus(Duration::from_secs(60 * u64::from(self.limit_minutes)));
         let seen = wait_for(&cx, SETTLED, |snapshot| judge(snapshot, &self.wave, cx.now(), until)).await?;
         Ok(WaveHealthy { evidence: seen.evidence })
+    }
+}
+
+impl ClusterActivity for AwaitWaveHealthy {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        WAIT.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::SETTLE
     }
 }
 

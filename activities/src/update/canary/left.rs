@@ -8,6 +8,8 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::dissolve::as_it_is;
 use super::wave::{OWNER, Wave, owner_of};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{MACHINE_CONFIG, Permission, READ_WAVES, on};
 use crate::text::requests::patch_line;
 use crate::update::machine_health::changed_meanwhile;
 use crate::update::pool::PoolState;
@@ -32,6 +34,19 @@ impl Activity for FindLeftWaves {
         let mut waves: Vec<Wave> = pools.iter().filter_map(|pool| wave_of(pool, &nodes)).collect();
         waves.sort_by(|a, b| a.pool.cmp(&b.pool));
         Ok(waves)
+    }
+}
+
+impl ClusterActivity for FindLeftWaves {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_WAVES.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 
@@ -90,6 +105,19 @@ impl Activity for AdoptWave {
             cx.world().patch::<MachineConfigPool>(None, self.wave.pool.as_str(), &patch).await.map_err(changed_meanwhile)?;
         }
         Ok(WaveAdopted { from })
+    }
+}
+
+impl ClusterActivity for AdoptWave {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("get", MACHINE_CONFIG, "machineconfigpools"), on("patch", MACHINE_CONFIG, "machineconfigpools")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -13,16 +13,10 @@ mod evict;
 mod form;
 mod healthy;
 mod left;
-mod permissions;
 mod select;
 mod selector;
 mod spec;
 mod wave;
-
-use std::sync::Arc;
-
-use windlass_cluster::Cluster;
-use windlass_engine::Registry;
 
 pub use choose::{ChooseWaves, Waves};
 pub use cordon::{CordonNode, NodeCordoned, NodeUncordoned, UncordonNode};
@@ -33,26 +27,5 @@ pub use evict::{DrainNode, NodeDrained};
 pub use form::{AwaitWaveFormed, AwaitWaveRendered, LabelWave, WaveFormed, WaveLabelled, WaveRendered};
 pub use healthy::{AwaitWaveHealthy, WaveHealthy};
 pub use left::{AdoptWave, FindLeftWaves, WaveAdopted};
-pub(crate) use permissions::needed_by;
 pub use spec::{CanarySpec, OnFailure, SpecError, WaveSelect, WaveSpec};
 pub use wave::{CanaryNode, CreateWavePool, Wave, WavePool};
-
-/// Registers the activities of this family.
-pub(crate) fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
-    registry
-        .activity::<AdoptWave>(cluster)
-        .activity::<AwaitWaveDissolved>(cluster)
-        .activity::<AwaitWaveFormed>(cluster)
-        .activity::<AwaitWaveHealthy>(cluster)
-        .activity::<AwaitWaveRendered>(cluster)
-        .activity::<ChooseWaves>(cluster)
-        .activity::<CordonNode>(cluster)
-        .activity::<CreateWavePool>(cluster)
-        .activity::<DeleteWavePool>(cluster)
-        .activity::<DrainNode>(cluster)
-        .activity::<FindLeftWaves>(cluster)
-        .activity::<LabelWave>(cluster)
-        .activity::<ReadWave>(cluster)
-        .activity::<UncordonNode>(cluster)
-        .activity::<UnlabelWave>(cluster)
-}

@@ -4,6 +4,8 @@ use windlass_cluster::views::{LabelSelector, MachineConfigPool, Node, Requiremen
 use windlass_cluster::{Cluster, NodeName, PoolName, RenderedConfig};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, RunId};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{MACHINE_CONFIG, Permission, on};
 use crate::text::plural::count;
 use crate::update::image_mode::ImageMode;
 
@@ -156,6 +158,19 @@ impl Activity for CreateWavePool {
         }
         let made: MachineConfigPool = cx.world().create(None, &self.wave.manifest(&owner)).await?;
         Ok(WavePool { pool, uid: made.uid_text().to_owned(), already: false })
+    }
+}
+
+impl ClusterActivity for CreateWavePool {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![on("get", MACHINE_CONFIG, "machineconfigpools"), on("create", MACHINE_CONFIG, "machineconfigpools")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -8,7 +8,9 @@ use windlass_cluster::{Cluster, Patch, Snapshot};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::state::OPERATOR;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Concern, Reason, Verdict};
+use crate::rbac::{OPERATOR_GROUP, Permission, READ_VERSION, WAIT, on};
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::release::{Minor, present};
 use crate::wait::{Wait, wait_for};
@@ -70,6 +72,24 @@ impl Activity for SetUpgradeableTo {
     }
 }
 
+const EDIT_CREDENTIALS: &[Permission] = &[
+    on("get", OPERATOR_GROUP, "cloudcredentials").named("cluster"),
+    on("patch", OPERATOR_GROUP, "cloudcredentials").named("cluster"),
+];
+
+impl ClusterActivity for SetUpgradeableTo {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [EDIT_CREDENTIALS, &[READ_VERSION]].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
 impl SetUpgradeableTo {
     fn patch(&self) -> Patch {
         Patch::Merge(json!({"metadata": {"annotations": {UPGRADEABLE_TO: self.to}}}))
@@ -120,6 +140,19 @@ impl Activity for AwaitCredentialsUpgradeable {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<CredentialsUpgradeable, ActivityError> {
         let seen = wait_for(&cx, Wait::default(), upgradeable).await?;
         Ok(CredentialsUpgradeable { evidence: seen.evidence })
+    }
+}
+
+impl ClusterActivity for AwaitCredentialsUpgradeable {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        WAIT.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

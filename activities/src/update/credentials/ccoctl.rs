@@ -8,6 +8,8 @@ use windlass_cluster::{Cluster, command};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe};
 
 use super::manifests;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
 /// Says in a directory that `ccoctl` was begun for it.
@@ -61,6 +63,19 @@ impl Activity for RunCcoctl {
 
     async fn probe(&self, _: ActivityContext<Cluster>) -> Result<Probe<CcoctlRan>, ActivityError> {
         self.look().await
+    }
+}
+
+impl ClusterActivity for RunCcoctl {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        Vec::new()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

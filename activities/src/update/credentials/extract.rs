@@ -7,6 +7,8 @@ use windlass_cluster::{Cluster, command};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::manifests;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 use crate::update::release::Release;
 
@@ -55,6 +57,19 @@ impl Activity for ExtractRequests {
 
     async fn run(self, _: ActivityContext<Cluster>) -> Result<RequestsExtracted, ActivityError> {
         self.extract(command::find("oc").as_deref()).await
+    }
+}
+
+impl ClusterActivity for ExtractRequests {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        Vec::new()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

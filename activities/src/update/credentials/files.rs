@@ -10,6 +10,8 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::manifests;
 use super::state::absent;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{LIST_CREDENTIALS_REQUESTS, Permission};
 
 /// Compares a release's requests for credentials, as they were extracted, with the files and the secrets that answer them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -70,6 +72,19 @@ impl Activity for CheckCredentialFiles {
             return Err(ActivityError::permanent("credentials-missing", message));
         }
         Ok(found)
+    }
+}
+
+impl ClusterActivity for CheckCredentialFiles {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![LIST_CREDENTIALS_REQUESTS]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -15,14 +15,10 @@ pub use annotation::{AwaitCredentialsUpgradeable, CredentialsUpgradeable, SetUpg
 pub use ccoctl::{CcoctlRan, RunCcoctl};
 pub use extract::{ExtractRequests, RequestsExtracted};
 pub use files::{CheckCredentialFiles, CredentialFiles};
+pub(crate) use state::OPERATOR;
 pub use state::{CredentialsMode, CredentialsState, ReadCredentials};
-pub(crate) use state::{OPERATOR, ROOT};
-
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::Cluster;
-use windlass_engine::Registry;
 
 /// Where a person keeps what a cluster with hand-kept credentials needs; references only, never a secret.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -37,15 +33,4 @@ pub struct CredentialsSpec {
     /// What follows `ccoctl` but the directories: `["aws", "create-iam-roles", "--name=prod", …]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ccoctl_arguments: Vec<String>,
-}
-
-/// Registers the activities of this family.
-pub(crate) fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
-    registry
-        .activity::<AwaitCredentialsUpgradeable>(cluster)
-        .activity::<CheckCredentialFiles>(cluster)
-        .activity::<ExtractRequests>(cluster)
-        .activity::<ReadCredentials>(cluster)
-        .activity::<RunCcoctl>(cluster)
-        .activity::<SetUpgradeableTo>(cluster)
 }

@@ -11,12 +11,14 @@ use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::annotation::{UPGRADEABLE_TO, minor_in};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{CONFIG, LIST_CREDENTIALS_REQUESTS, OPERATOR_GROUP, Permission, READ_VERSION, on, within};
 use crate::update::release::{Minor, Release, present};
 
 /// The operator that hands out credentials.
 pub(crate) const OPERATOR: &str = "cloud-credential";
 /// Where a cloud's administrator credentials are kept, by platform.
-pub(crate) const ROOT: [(&str, &str); 7] = [
+const ROOT: [(&str, &str); 7] = [
     ("AWS", "aws-creds"),
     ("Azure", "azure-credentials"),
     ("GCP", "gcp-credentials"),
@@ -125,6 +127,30 @@ impl Activity for ReadCredentials {
             state.missing_secrets = missing_secrets(cluster, &state.platform).await?;
         }
         Ok(state)
+    }
+}
+
+/// The secrets that operators ask for are looked up where the login may; a role over all secrets would be too much for that.
+const READ_CREDENTIALS: &[Permission] = &[
+    READ_VERSION,
+    on("get", CONFIG, "infrastructures").named("cluster"),
+    on("get", CONFIG, "authentications").named("cluster"),
+    on("get", CONFIG, "clusteroperators").named(super::OPERATOR),
+    on("get", OPERATOR_GROUP, "cloudcredentials").named("cluster"),
+    LIST_CREDENTIALS_REQUESTS,
+];
+
+impl ClusterActivity for ReadCredentials {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        let roots = ROOT.map(|(_, name)| within("kube-system", "get", "", "secrets").named(name));
+        [READ_CREDENTIALS, &roots].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

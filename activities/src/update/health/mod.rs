@@ -9,15 +9,5 @@ mod probe;
 mod prometheus;
 mod spec;
 
-use std::sync::Arc;
-
-use windlass_cluster::Cluster;
-use windlass_engine::Registry;
-
 pub use probe::{ProbeHealth, ProbesWell};
 pub use spec::{CommandProbe, HealthProbes, HttpProbe, PrometheusProbe};
-
-/// Registers the activities of this family.
-pub(crate) fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
-    registry.activity::<ProbeHealth>(cluster)
-}

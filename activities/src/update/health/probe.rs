@@ -8,6 +8,8 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::spec::HealthProbes;
 use super::{command, http_probe, prometheus};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
 /// One bad answer while a load balancer moves on is no news; three in a row are.
@@ -94,6 +96,19 @@ impl Activity for ProbeHealth {
             findings = look(cx.world(), &self.probes).await;
         }
         judge(&findings)
+    }
+}
+
+impl ClusterActivity for ProbeHealth {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        Vec::new()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -7,6 +7,8 @@ use windlass_cluster::views::{ConfigMap, ContentSourcePolicy, DigestMirrorSet, V
 use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{CONFIG, OPERATOR_GROUP, Permission, on, within};
 use crate::update::release::Release;
 
 /// Where signatures are kept.
@@ -64,6 +66,26 @@ impl Activity for CheckDisconnected {
             sets.iter().flat_map(DigestMirrorSet::mirrors).chain(policies.iter().flat_map(ContentSourcePolicy::mirrors));
         let mirrors: Vec<(String, Vec<String>)> = mirrors.map(|(source, to)| (source.to_owned(), to.to_vec())).collect();
         Ok(judge(&self.release, &digest, signature.as_ref(), &mirrors))
+    }
+}
+
+/// The ConfigMap with a release's signature is named after its digest.
+const READ_MIRRORS: &[Permission] = &[
+    within("openshift-config-managed", "get", "", "configmaps"),
+    on("list", CONFIG, "imagedigestmirrorsets"),
+    on("list", OPERATOR_GROUP, "imagecontentsourcepolicies"),
+];
+
+impl ClusterActivity for CheckDisconnected {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_MIRRORS.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -15,17 +15,3 @@ pub(crate) use offers::follows;
 pub use resolve::{ResolveTarget, Risk, Target, Wanted};
 pub use risks::{CheckRisks, RisksChecked};
 pub use upstream::{SetUpstream, UpstreamSet, check_address};
-
-use std::sync::Arc;
-
-use windlass_cluster::Cluster;
-use windlass_engine::Registry;
-
-/// Registers the activities of this family.
-pub(crate) fn register(registry: Registry, cluster: &Arc<Cluster>) -> Registry {
-    registry
-        .activity::<CheckDisconnected>(cluster)
-        .activity::<CheckRisks>(cluster)
-        .activity::<ResolveTarget>(cluster)
-        .activity::<SetUpstream>(cluster)
-}

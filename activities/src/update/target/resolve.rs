@@ -11,6 +11,8 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::choose::choose;
 use super::offers;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{LIST_POOLS, Permission, READ_GRAPH};
 use crate::update::channel::refuse_unoffered;
 use crate::update::pool::PoolState;
 use crate::update::release::{OWN_LIST, Release, present};
@@ -176,6 +178,19 @@ impl Activity for ResolveTarget {
             source: market.source,
             notes: choice.notes,
         })
+    }
+}
+
+impl ClusterActivity for ResolveTarget {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [READ_GRAPH, &[LIST_POOLS]].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

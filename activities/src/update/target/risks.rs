@@ -7,6 +7,8 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::Risk;
 use super::offers::of_cluster;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{Permission, READ_VERSION};
 use crate::text::requests::ASSUMED;
 use crate::update::release::Release;
 
@@ -45,6 +47,19 @@ impl Activity for CheckRisks {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<RisksChecked, ActivityError> {
         self.judge(&cx.world().must_get(None, "version").await?)
+    }
+}
+
+impl ClusterActivity for CheckRisks {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_VERSION]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

@@ -6,6 +6,8 @@ use windlass_cluster::views::{ClusterVersion, View as _};
 use windlass_cluster::{Cluster, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::rbac::{PATCH_VERSION, Permission, READ_VERSION};
 use crate::text::requests::patch_line;
 
 /// Has the cluster ask another update server, if nobody changed it since `seen`.
@@ -54,6 +56,19 @@ impl Activity for SetUpstream {
             cx.world().patch::<ClusterVersion>(None, "version", &Patch::Merge(patch)).await?;
         }
         Ok(UpstreamSet { url: self.url, before: self.seen })
+    }
+}
+
+impl ClusterActivity for SetUpstream {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![READ_VERSION, PATCH_VERSION]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
     }
 }
 

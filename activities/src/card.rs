@@ -1,0 +1,139 @@
+//! What registration, roles and plans need to know about an activity. Each activity states it in its own file.
+
+use std::sync::Arc;
+
+use windlass_cluster::{Cluster, PoolName};
+use windlass_engine::{Activity, Effect, Json, Registry};
+
+use crate::rbac::Permission;
+
+pub use crate::spread::Spread;
+
+/// An activity that a workflow can declare.
+pub trait ClusterActivity: Activity<World = Cluster> {
+    const PLANNING: Planning<Self>;
+
+    /// Write `card!();` to implement this.
+    fn card() -> Card;
+
+    /// Everything that it may request from the API server.
+    fn permissions() -> Vec<Permission>;
+
+    /// How long a plan expects it to take.
+    fn duration(&self, plan: &PlanState) -> Spread;
+}
+
+/// Implements [`ClusterActivity::card`].
+///
+/// A default method would be generic, so every change to a workflow would compile all activities again.
+macro_rules! card {
+    () => {
+        #[inline(never)]
+        fn card() -> $crate::card::Card {
+            $crate::card::Card::of::<Self>()
+        }
+    };
+}
+pub(crate) use card;
+
+/// How a plan gets the result of an activity.
+pub enum Planning<A: Activity> {
+    /// Takes [`Activity::assumed`]. For writes and waits.
+    Assume,
+    /// Runs it against the cluster. For reads that return at once.
+    Run,
+    /// Runs it, moves these blockers to the report of the network migration, and continues past them.
+    Check(fn(&mut A::Output) -> &mut Vec<String>),
+    /// Computes it, because earlier steps will have changed the cluster. Runs it if the function returns `None`.
+    Predict(fn(A, &PlanState) -> Option<A::Output>),
+}
+
+/// What a plan knows when it reaches a step.
+pub struct PlanState {
+    /// The duration of one control-plane update.
+    pub hop: Spread,
+    /// The duration of one node's update.
+    pub node: Spread,
+    /// The duration of each pool's rollout.
+    pub pools: Vec<(PoolName, Spread)>,
+    /// Control-plane updates before this step.
+    pub hops_done: u32,
+    pub reboot_interval_seconds: u32,
+}
+
+/// [`Planning`], applied to one input.
+pub enum PlannedResult {
+    Assume,
+    Run,
+    Predicted(Json),
+}
+
+/// A [`ClusterActivity`] with its type erased.
+#[derive(Clone, Copy)]
+pub struct Card {
+    name: &'static str,
+    permissions: fn() -> Vec<Permission>,
+    register: fn(Registry, &Arc<Cluster>) -> Registry,
+    plan: fn(&Json, &PlanState) -> serde_json::Result<(PlannedResult, Spread)>,
+    take_blockers: fn(&mut Json) -> serde_json::Result<Vec<String>>,
+}
+
+impl Card {
+    pub(crate) fn of<A: ClusterActivity>() -> Self {
+        const {
+            let only_reads = matches!(A::EFFECT, Effect::Observe);
+            assert!(only_reads || matches!(A::PLANNING, Planning::Assume), "a plan must not write: use Planning::Assume");
+        }
+        Self {
+            name: A::NAME.as_str(),
+            permissions: A::permissions,
+            register: Registry::activity::<A>,
+            plan: plan::<A>,
+            take_blockers: take_blockers::<A>,
+        }
+    }
+
+    pub fn name(&self) -> &'static str {
+        self.name
+    }
+
+    pub fn permissions(&self) -> Vec<Permission> {
+        (self.permissions)()
+    }
+
+    pub fn register(&self, registry: Registry, cluster: &Arc<Cluster>) -> Registry {
+        (self.register)(registry, cluster)
+    }
+
+    /// Where a plan gets the result for this input, and the expected duration.
+    pub fn plan(&self, input: &Json, state: &PlanState) -> serde_json::Result<(PlannedResult, Spread)> {
+        (self.plan)(input, state)
+    }
+
+    /// Removes the blockers from the output of a [`Planning::Check`], and returns them.
+    pub fn take_blockers(&self, output: &mut Json) -> serde_json::Result<Vec<String>> {
+        (self.take_blockers)(output)
+    }
+}
+
+fn plan<A: ClusterActivity>(input: &Json, state: &PlanState) -> serde_json::Result<(PlannedResult, Spread)> {
+    let activity: A = input.to()?;
+    let duration = activity.duration(state);
+    let result = match A::PLANNING {
+        Planning::Assume => PlannedResult::Assume,
+        Planning::Run | Planning::Check(_) => PlannedResult::Run,
+        Planning::Predict(predict) => match predict(activity, state) {
+            Some(output) => PlannedResult::Predicted(Json::of(&output)?),
+            None => PlannedResult::Run,
+        },
+    };
+    Ok((result, duration))
+}
+
+fn take_blockers<A: ClusterActivity>(output: &mut Json) -> serde_json::Result<Vec<String>> {
+    let Planning::Check(blockers_of) = A::PLANNING else { return Ok(Vec::new()) };
+    let mut typed: A::Output = output.to()?;
+    let blockers = std::mem::take(blockers_of(&mut typed));
+    *output = Json::of(&typed)?;
+    Ok(blockers)
+}

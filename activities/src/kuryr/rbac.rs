@@ -1,0 +1,16 @@
+//! Permissions that several Kuryr activities share. In the cloud they need the project's member role.
+
+use crate::rbac::{CONFIG, Permission, on};
+
+pub(super) const OPENSTACK: &str = "openstack.org";
+pub(super) const READ_NETWORK: Permission = on("get", CONFIG, "networks").named("cluster");
+pub(super) const LIST_SERVICES: Permission = on("list", "", "services");
+
+pub(super) const READ_KURYR: &[Permission] = &[
+    READ_NETWORK,
+    LIST_SERVICES,
+    on("get", CONFIG, "infrastructures").named("cluster"),
+    on("list", OPENSTACK, "kuryrnetworks"),
+    on("list", OPENSTACK, "kuryrloadbalancers"),
+    on("list", OPENSTACK, "kuryrnetworkpolicies"),
+];

@@ -1,0 +1,69 @@
+//! The permissions that the preflight needs, and those that it checks for the run.
+
+use std::collections::BTreeSet;
+
+use crate::card::Card;
+use crate::rbac::{
+    CONFIG, LEASE, LIST_HEALTH_CHECKS, LIST_OS_CONFIGS, LIST_POOLS, MACHINE_CONFIG, OPERATOR_GROUP, Permission, READ_VERSION, on,
+    within,
+};
+
+pub(super) const REQUIRED_READS: &[Permission] = &[
+    READ_VERSION,
+    on("list", CONFIG, "clusteroperators"),
+    LIST_POOLS,
+    on("list", "", "nodes"),
+    on("list", "", "pods"),
+    on("list", "policy", "poddisruptionbudgets"),
+    on("list", "certificates.k8s.io", "certificatesigningrequests"),
+    on("list", "apiserver.openshift.io", "apirequestcounts"),
+    LIST_HEALTH_CHECKS,
+];
+
+/// What the preflight reads if it may; a check without its read says so and asks for the permission.
+pub(super) const OPTIONAL_READS: &[Permission] = &[
+    on("list", CONFIG, "imagedigestmirrorsets"),
+    on("list", OPERATOR_GROUP, "imagecontentsourcepolicies"),
+    LIST_OS_CONFIGS,
+    on("get", CONFIG, "infrastructures").named("cluster"),
+    on("get", CONFIG, "networks").named("cluster"),
+    on("get", CONFIG, "proxies").named("cluster"),
+    on("get", "operator.openshift.io", "etcds").named("cluster"),
+    on("get", MACHINE_CONFIG, "machineconfigs"),
+    on("list", "", "persistentvolumes"),
+    on("list", "", "services"),
+    on("list", "admissionregistration.k8s.io", "mutatingwebhookconfigurations"),
+    on("list", "admissionregistration.k8s.io", "validatingwebhookconfigurations"),
+    on("list", "ceph.rook.io", "cephclusters"),
+    on("list", "kubevirt.io", "virtualmachineinstances"),
+    on("list", "metal3.io", "baremetalhosts"),
+    on("list", "operators.coreos.com", "clusterserviceversions"),
+    on("list", "remediation.medik8s.io", "nodehealthchecks"),
+    within("openshift-etcd", "get", "", "configmaps").named("etcd-endpoints"),
+    within("openshift-image-registry", "list", "apps", "deployments"),
+    within("openshift-ingress", "list", "apps", "deployments"),
+    within("openshift-monitoring", "list", "apps", "deployments"),
+    within("openshift-monitoring", "list", "apps", "statefulsets"),
+    within("openshift-image-registry", "list", "apps", "statefulsets"),
+    within("openshift-ingress", "list", "apps", "statefulsets"),
+    LEASE[0],
+];
+
+/// What the preflight knows about the activities of the run.
+pub struct RunActivities {
+    /// Those whose permissions every run needs.
+    pub required: Vec<Card>,
+    /// All that an input may name instead.
+    pub known: Vec<Card>,
+}
+
+impl RunActivities {
+    /// The permissions that the login must have. Optional reads and Secrets never block a run.
+    pub(super) fn permissions(&self, named: &[String]) -> BTreeSet<Permission> {
+        let is_named = |card: &&Card| named.iter().any(|name| name == card.name());
+        let cards: Vec<&Card> =
+            if named.is_empty() { self.required.iter().collect() } else { self.known.iter().filter(is_named).collect() };
+        let permissions = cards.into_iter().flat_map(Card::permissions);
+        permissions.filter(|permission| !OPTIONAL_READS.contains(permission) && !permission.is_on_secrets()).collect()
+    }
+}

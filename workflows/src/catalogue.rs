@@ -1,0 +1,78 @@
+//! All workflows, and the registry that follows from their declarations.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use windlass_activities::card::Card;
+use windlass_activities::preflight::{Preflight, RunActivities};
+use windlass_cluster::Cluster;
+use windlass_engine::{Activity as _, Registry};
+
+use crate::declaration::{Activities, Declaration};
+use crate::{canary, cluster_update, eus_update, kuryr_to_ovn, network_migration, ovn_central};
+
+/// The workflows that users can start, sorted by name.
+pub static CATALOGUE: &[&Declaration] = &[
+    &cluster_update::CLUSTER_UPDATE,
+    &eus_update::EUS_UPDATE,
+    &kuryr_to_ovn::KURYR_TO_OVN,
+    &ovn_central::OVN_CENTRAL_ADD,
+    &ovn_central::OVN_CENTRAL_REMOVE,
+    &ovn_central::OVN_CENTRAL_REPLACE,
+    &network_migration::OVN_TO_SDN,
+    &network_migration::SDN_TO_OVN,
+];
+
+/// No command starts these. They stay registered for recorded runs and tests.
+static UNLISTED: &[&Declaration] = &[&canary::CANARY_DRILL];
+
+/// Registers every workflow and the activities they use, which work on `cluster`.
+pub fn register(mut registry: Registry, cluster: &Arc<Cluster>) -> Registry {
+    for card in cards().values() {
+        registry = if is_preflight(card) {
+            Preflight::register(registry, cluster, preflight_activities())
+        } else {
+            card.register(registry, cluster)
+        };
+    }
+    declarations().fold(registry.scrubbing(), |registry, workflow| (workflow.register)(workflow, registry))
+}
+
+/// Every declared activity, by name.
+pub(crate) fn cards() -> BTreeMap<&'static str, Card> {
+    declarations().flat_map(Declaration::cards).map(|card| (card.name(), card)).collect()
+}
+
+fn declarations() -> impl Iterator<Item = &'static Declaration> {
+    CATALOGUE.iter().chain(UNLISTED).copied()
+}
+
+fn is_preflight(card: &Card) -> bool {
+    card.name() == Preflight::NAME.as_str()
+}
+
+/// The preflight's input does not name its workflow, so it checks for all workflows that run it.
+fn preflight_activities() -> RunActivities {
+    let workflows = declarations().filter(|workflow| workflow.cards().any(|card| is_preflight(&card)));
+    let required = workflows.flat_map(Declaration::groups).filter(|group| matches!(group, Activities::Always(_)));
+    RunActivities { required: required.flat_map(Activities::cards).collect(), known: cards().into_values().collect() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shared_activities_are_registered_once() {
+        assert_eq!(register(Registry::new(), &Arc::new(Cluster::absent())).check(), Ok(()));
+    }
+
+    /// Catches: the preflight blocks a login for lacking a permission that its run may never use.
+    #[test]
+    fn the_preflight_requires_only_what_every_update_needs() {
+        let permissions: Vec<_> = preflight_activities().required.iter().flat_map(Card::permissions).collect();
+        let patches = |resource| permissions.iter().any(|one| one.verb == "patch" && one.resource == resource);
+        assert!(["clusterversions", "machineconfigpools", "machinehealthchecks"].into_iter().all(patches));
+        assert!(!["cloudcredentials", "nodehealthchecks", "nodes"].into_iter().any(patches));
+    }
+}

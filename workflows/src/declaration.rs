@@ -1,0 +1,173 @@
+//! What a workflow declares beside its function. The registry, the roles and the preflight derive from it.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use windlass_activities::card::Card;
+use windlass_activities::network::NetworkPlugin;
+use windlass_engine::{Registry, WorkflowContext, WorkflowResult};
+
+pub struct Declaration {
+    /// Never changes once released.
+    pub name: &'static str,
+    /// Grows with each change to the workflow's commands.
+    pub revision: u32,
+    pub summary: &'static str,
+    /// Everything that the workflow or its plan runs, including what only older runs do. Workflows share these lists.
+    pub(crate) activities: &'static [&'static [Activities]],
+    pub(crate) scope: RoleScope,
+    /// Calls [`Self::bind`] with the workflow's function.
+    pub(crate) register: fn(&'static Self, Registry) -> Registry,
+}
+
+impl Declaration {
+    /// Registers `function` under this declaration. A debug build stops a run at an undeclared activity.
+    pub(crate) fn bind<I, O, Fut>(&'static self, registry: Registry, function: fn(WorkflowContext, I) -> Fut) -> Registry
+    where
+        I: DeserializeOwned + 'static,
+        O: Serialize,
+        Fut: Future<Output = WorkflowResult<O>> + Send + 'static,
+    {
+        registry.workflow(self.name, self.revision, move |ctx: WorkflowContext, input| {
+            let ctx = if cfg!(debug_assertions) { ctx.with_activity_check(move |name| self.check_declared(name)) } else { ctx };
+            function(ctx, input)
+        })
+    }
+
+    pub(crate) fn groups(&self) -> impl Iterator<Item = &Activities> {
+        self.activities.iter().copied().flatten()
+    }
+
+    pub(crate) fn cards(&self) -> impl Iterator<Item = Card> {
+        self.groups().flat_map(Activities::cards)
+    }
+
+    fn check_declared(&self, activity: &str) -> Result<(), String> {
+        if self.cards().any(|card| card.name() == activity) {
+            return Ok(());
+        }
+        Err(format!("activity {activity} is not declared: add its type to a `cards![]` list in the declaration of {}", self.name))
+    }
+}
+
+/// Activities, grouped by the role that grants their permissions.
+pub(crate) enum Activities {
+    /// In the main role. The preflight requires their permissions.
+    Always(Cards),
+    /// In the main role. Only some runs need them, so the preflight does not require their permissions.
+    Conditional(Cards),
+    /// In a separate role.
+    Optional(Purpose, Cards),
+}
+
+impl Activities {
+    pub(crate) fn cards(&self) -> impl Iterator<Item = Card> {
+        let (Self::Always(cards) | Self::Conditional(cards) | Self::Optional(_, cards)) = self;
+        cards.iter().map(|card| card())
+    }
+
+    pub(crate) fn purpose(&self) -> Purpose {
+        match self {
+            Self::Always(_) | Self::Conditional(_) => Purpose::Always,
+            Self::Optional(purpose, _) => *purpose,
+        }
+    }
+}
+
+type Cards = &'static [fn() -> Card];
+
+/// Lists activities by type: `cards![PausePool, AwaitPool]`.
+macro_rules! cards {
+    ($($activity:ty),+ $(,)?) => {
+        &[$(<$activity as windlass_activities::card::ClusterActivity>::card),+]
+    };
+}
+pub(crate) use cards;
+
+/// Which objects the roles of a workflow are narrowed to.
+#[derive(Clone, Copy)]
+pub(crate) enum RoleScope {
+    /// Not narrowed.
+    Cluster,
+    /// The namespace in which Kube-OVN is installed.
+    KubeOvn,
+    /// The objects of two network plugins.
+    Migration { from: NetworkPlugin, to: NetworkPlugin },
+}
+
+/// What a role is for.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Purpose {
+    Always,
+    Hosts,
+    Canary,
+    Disconnected,
+    AdoptProcedure,
+    Secrets,
+    Mirror,
+}
+
+impl Purpose {
+    /// The end of the role's name, and what it gives to those who hold it.
+    pub fn described(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Always => ("", "What every run needs."),
+            Self::Hosts => ("-hosts", "Reaches the hosts through privileged pods. This gives root on every node."),
+            Self::Canary => ("-canary", "For --canary: creates and deletes pools, changes any node, evicts any pod."),
+            Self::Disconnected => ("-disconnected", "For --to-image and mirror registries: reads the signatures of releases."),
+            Self::AdoptProcedure => {
+                ("-adopt", "For adopt-procedure: asks the hosts when they booted. This gives root on every node.")
+            }
+            Self::Secrets => (
+                "-secrets",
+                "Gives the private keys and cloud credentials in these Secrets, which amounts to administrator. windlass reads only \
+                 their metadata, but RBAC can't limit that.",
+            ),
+            Self::Mirror => ("-mirror", "For --mirror cluster: reads and rewrites the histories of all runs mirrored there."),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_activities::update::pool::{ListPools, PausePool};
+
+    use windlass_engine::{Event, Json, Record, RunId, Timestamp, replay};
+
+    use super::*;
+
+    async fn list_pools(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
+        ctx.run(ListPools {}).await.map(drop)
+    }
+
+    const COMPLETE: Declaration = Declaration {
+        name: "example",
+        revision: 1,
+        summary: "",
+        activities: &[&[Activities::Always(cards![ListPools])]],
+        scope: RoleScope::Cluster,
+        register: |declaration, registry| declaration.bind(registry, list_pools),
+    };
+    const INCOMPLETE: Declaration = Declaration { activities: &[&[Activities::Always(cards![PausePool])]], ..COMPLETE };
+
+    fn error_at_start(declaration: &'static Declaration) -> Option<String> {
+        let event = Event::RunStarted {
+            workflow: declaration.name.to_owned(),
+            revision: 1,
+            build: String::new(),
+            input: Json::of(&()).unwrap(),
+            cluster: None,
+            by: String::new(),
+        };
+        let started = Record { global: 1, run: RunId::from_bytes([0; 16]), seq: 1, at: Timestamp::default(), event };
+        let registry = (declaration.register)(declaration, Registry::new());
+        replay(vec![started], &registry).err().map(|error| error.to_string())
+    }
+
+    /// Catches: a workflow runs an activity that its roles do not cover.
+    #[test]
+    fn a_debug_build_refuses_an_undeclared_activity() {
+        assert_eq!(error_at_start(&COMPLETE), None);
+        let error = error_at_start(&INCOMPLETE).unwrap_or_default();
+        assert_eq!(error.contains("activity list-pools is not declared: add its type"), cfg!(debug_assertions), "{error}");
+    }
+}

@@ -21,8 +21,7 @@ use windlass_sim::check::CloudBaseline;
 use windlass_sim::kube_ovn::Backend;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_workflows::Plan;
-use windlass_workflows::foresight::draft;
-use windlass_workflows::planning::{Findings, plan};
+use windlass_workflows::plan::{PlanSources, draft, plan};
 
 /// The cluster's time as the worker's: when it jumps, the worker's machine slept.
 pub(crate) struct SimulatedTime(pub(crate) SimClock);
@@ -349,7 +348,7 @@ impl Stage {
         let (input, estimates) = (Json::of(input)?, Estimates::default());
         let draft = draft(&cluster, &self.clock, self.workflow, &input, &estimates).await;
         let draft = draft.map_err(|error| anyhow::anyhow!("there can be no plan: {error}"))?;
-        let findings = Findings {
+        let findings = PlanSources {
             workflow: self.workflow,
             cluster: "test",
             input: &input,

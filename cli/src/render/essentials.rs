@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use windlass_activities::windows::{Blackout, Calendar, Slot};
 use windlass_workflows::Plan;
-use windlass_workflows::outline::Outline;
+use windlass_workflows::plan::Outline;
 
 use crate::output::format::{self, PushLine as _};
 use crate::output::printable::{GUTTER, LONGEST};

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use windlass_activities::parse::in_natural_order;
 use windlass_engine::{Effect, RunId, Timestamp};
 use windlass_runner::local_time;
-use windlass_workflows::outline::Outline;
+use windlass_workflows::plan::Outline;
 use windlass_workflows::{PlacedStep, Plan, PlannedStep};
 
 use crate::output::format::{self, PushLine as _};
@@ -281,7 +281,7 @@ fn add_wrapped(text: &mut String, mark: &str, paragraph: &str, width: usize) {
 #[cfg(test)]
 mod tests {
     use windlass_activities::windows::{Calendar, Window};
-    use windlass_workflows::outline::{Canary, Part};
+    use windlass_workflows::plan::{Canary, PlanSection};
 
     use super::*;
 
@@ -340,7 +340,7 @@ mod tests {
 
     fn outline() -> Outline {
         let at = |text: &str| Timestamp::from(chrono::DateTime::parse_from_rfc3339(text).expect("a time").to_utc());
-        let part = |title: &str, first_step| Part { title: title.to_owned(), first_step };
+        let part = |title: &str, first_step| PlanSection { title: title.to_owned(), first_step };
         Outline {
             cluster_name: Some("harbour-k8l84".to_owned()),
             from: Some("4.16.21".to_owned()),

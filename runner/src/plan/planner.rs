@@ -9,9 +9,7 @@ use windlass_activities::update::target::check_address;
 use windlass_cluster::{Cluster, cluster_name};
 use windlass_engine::foresee::Unforeseeable;
 use windlass_engine::{ActivityError, Clock, Registry, Timestamp};
-use windlass_workflows::foresight::draft;
-use windlass_workflows::outline::{Outline, outline};
-use windlass_workflows::planning::{Findings, plan};
+use windlass_workflows::plan::{Outline, PlanSources, draft, outline, plan};
 use windlass_workflows::roles;
 
 use super::input::WorkflowInput;
@@ -104,10 +102,10 @@ async fn plan_for(
     };
     let draft = draft(cluster, clock, workflow, &asked.json()?, &estimates).await;
     let draft = draft.map_err(|error| upstream_failure(&asked, &error).unwrap_or_else(|| draft_failure(error)))?;
-    let input = asked.clone().pinned(&draft.foresight).json()?;
+    let input = asked.clone().pinned(&draft.dry_run).json()?;
     let registry = windlass_workflows::register(Registry::new(), cluster);
     let id = cluster.id().to_string();
-    let found = Findings {
+    let found = PlanSources {
         workflow,
         cluster: &id,
         input: &input,

@@ -4,7 +4,7 @@ use windlass_activities::network::check::MigrationReport;
 use windlass_activities::ovn::check::CentralReport;
 use windlass_activities::preflight::{Check, CheckVerdict, PreflightReport};
 use windlass_activities::update::estimate::{Estimates, ReadEstimates};
-use windlass_workflows::foresight::draft;
+use windlass_workflows::plan::draft;
 
 use super::input::WorkflowInput;
 use super::planner::{Planner, refuse_bad_upstream};

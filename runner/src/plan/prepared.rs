@@ -2,7 +2,7 @@
 
 use windlass_engine::Json;
 use windlass_workflows::Plan;
-use windlass_workflows::outline::Outline;
+use windlass_workflows::plan::Outline;
 
 use crate::failure::{Failure, FailureClass};
 

@@ -16,7 +16,7 @@ use windlass_cluster::{CallBudget, Cluster, Connection, Settings};
 use windlass_engine::{ActivityError, Json};
 use windlass_sim::{ClusterShape, Scenario, Server, Sim, SimClock};
 use windlass_tests::Stage;
-use windlass_workflows::foresight::draft;
+use windlass_workflows::plan::draft;
 
 /// A served cluster, and a folder for kubeconfigs and plugins.
 struct Site {

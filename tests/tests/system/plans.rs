@@ -10,7 +10,7 @@ use windlass_engine::foresee::Deed;
 use windlass_engine::{Effect, Event, Json, Registry};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Ending, Stage, on_paused_time};
-use windlass_workflows::foresight::{Draft, draft};
+use windlass_workflows::plan::{Draft, draft};
 
 /// The steps of a draft that change something, and the requests that they are to make.
 struct Shown {
@@ -29,7 +29,7 @@ async fn draft_of(stage: &Stage, workflow: &str, input: &Value) -> (Draft, Regis
 
 fn shown(draft: &Draft, registry: &Registry) -> Shown {
     let mut shown = Shown { steps: Vec::new(), requests: Vec::new() };
-    for deed in &draft.foresight.deeds {
+    for deed in &draft.dry_run.deeds {
         let Deed::Activity { asked, .. } = &deed.what else { continue };
         if asked.class != Effect::Observe {
             shown.steps.push(asked.summary.clone());
@@ -40,7 +40,7 @@ fn shown(draft: &Draft, registry: &Registry) -> Shown {
 }
 
 fn gates(draft: &Draft) -> Vec<String> {
-    let gates = draft.foresight.deeds.iter().filter_map(|deed| match &deed.what {
+    let gates = draft.dry_run.deeds.iter().filter_map(|deed| match &deed.what {
         Deed::Gate { gate, .. } => Some(gate.clone()),
         Deed::Activity { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => None,
     });
@@ -87,7 +87,7 @@ fn check(workflow: &'static str, input: &Value, shape: ClusterShape) {
         // Its operators take a minute to look at themselves for the first time.
         tokio::time::sleep(Duration::from_secs(120)).await;
         let (draft, registry) = draft_of(&stage, workflow, input).await;
-        assert!(draft.foresight.end.is_ok(), "{:?}", draft.foresight.end);
+        assert!(draft.dry_run.end.is_ok(), "{:?}", draft.dry_run.end);
         assert!(stage.effects().is_empty(), "a plan changes nothing");
         let shown = shown(&draft, &registry);
         stage.start(input, &gates(&draft), None, None).await.expect("the stage works");

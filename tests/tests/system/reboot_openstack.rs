@@ -24,7 +24,7 @@ use windlass_tests::{
     Around, Ending, Proof, Stage, cloud_access, crash_at_every_append, crash_before_every_effect, fail_every_activity,
     on_paused_time, repeat_every_activity,
 };
-use windlass_workflows::foresight::draft;
+use windlass_workflows::plan::draft;
 
 /// What comes before the cloud is asked is proven in `network_migration.rs`.
 fn proof() -> Proof {

@@ -9,12 +9,13 @@ use windlass_activities::update::pool::{AwaitPool, ListPools, PoolState};
 use windlass_activities::update::release::{Release, ResolvePath, UpdatePath};
 use windlass_activities::update::target::{ResolveTarget, Target};
 use windlass_engine::foresee::{Asked, Deed, Foreseen};
-use windlass_engine::{Activity, Effect, Timestamp};
+use windlass_engine::{Effect, Timestamp};
 
-use crate::foresight::is;
-use crate::plan::{Plan, PlannedStep};
-use crate::planning::{Findings, is_step, learned, of_adoption, of_central, outage};
-use crate::ways::{self, Way};
+use super::describe::{of_adoption, of_central};
+use super::methods::{self, MigrationMethod};
+use super::oracle::is;
+use super::sources::{PlanSources, activities, from_results, is_step, outage};
+use super::{Plan, PlannedStep};
 
 /// A plan in short.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
@@ -44,13 +45,13 @@ pub struct Outline {
     pub canaries: Vec<Canary>,
     /// The ways to migrate the network, where there is a choice.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub ways: Vec<Way>,
+    pub ways: Vec<MigrationMethod>,
     /// What else was resolved, each with a label.
     #[serde(skip)]
     pub facts: Vec<(&'static str, String)>,
     /// The steps in groups; empty where one list reads better.
     #[serde(skip)]
-    pub parts: Vec<Part>,
+    pub parts: Vec<PlanSection>,
 }
 
 /// Nodes that take an update before the others.
@@ -64,7 +65,7 @@ pub struct Canary {
 
 /// Steps that belong together.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Part {
+pub struct PlanSection {
     /// What they do together.
     pub title: String,
     /// The place of the first of them among the plan's steps.
@@ -72,38 +73,30 @@ pub struct Part {
 }
 
 /// Sums up a plan that was made of these findings. Pure.
-pub fn outline(found: &Findings<'_>, plan: &Plan) -> Outline {
-    let path = learned::<ResolvePath, _>(found, |path: UpdatePath| vec![path]).pop();
-    let target = learned::<ResolveTarget, _>(found, |target: Target| vec![target]).pop();
+pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
+    let path = from_results::<ResolvePath, _>(sources, |path: UpdatePath| vec![path]).pop();
+    let target = from_results::<ResolveTarget, _>(sources, |target: Target| vec![target]).pop();
     let from = path.as_ref().map(|path| &path.from).or(target.as_ref().map(|target| &target.from));
-    let (p50_seconds, p90_seconds) = work(found);
-    let canaries = learned::<ChooseWaves, _>(found, |waves: Waves| {
+    let (p50_seconds, p90_seconds) = work(sources);
+    let canaries = from_results::<ChooseWaves, _>(sources, |waves: Waves| {
         let of = |wave: Wave| Canary { nodes: wave.nodes.iter().map(|node| node.name.to_string()).collect(), wave: wave.name };
         waves.waves.into_iter().map(of).collect()
     });
-    let ways = ways::compare(found, p50_seconds);
+    let ways = methods::compare(sources, p50_seconds);
     Outline {
         cluster_name: None,
         from: from.map(Release::title),
-        updates: activities::<AwaitControlPlane>(found).filter_map(updated_to).collect(),
-        nodes_rebooted: nodes_rebooted(found),
+        updates: activities::<AwaitControlPlane>(sources).filter_map(updated_to).collect(),
+        nodes_rebooted: nodes_rebooted(sources),
         approvals: plan.gates().len(),
         p50_seconds,
         p90_seconds,
-        ends: found.draft.foresight.deeds.last().map(|deed| deed.ends),
+        ends: sources.draft.dry_run.deeds.last().map(|deed| deed.ends),
         canaries,
-        facts: [facts(found, path.as_ref(), target.as_ref()), ways::in_lines(&ways)].concat(),
+        facts: [facts(sources, path.as_ref(), target.as_ref()), methods::describe(&ways)].concat(),
         ways,
-        parts: parts(found, &plan.steps),
+        parts: parts(sources, &plan.steps),
     }
-}
-
-pub(crate) fn activities<'a, A: Activity>(found: &'a Findings<'_>) -> impl Iterator<Item = &'a Asked> {
-    let all = found.draft.foresight.deeds.iter().filter_map(|deed| match &deed.what {
-        Deed::Activity { asked, .. } => Some(asked),
-        Deed::Gate { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => None,
-    });
-    all.filter(|asked| is::<A>(asked))
 }
 
 fn updated_to(asked: &Asked) -> Option<String> {
@@ -111,31 +104,31 @@ fn updated_to(asked: &Asked) -> Option<String> {
 }
 
 /// The steps alone: waiting for a window is no work.
-fn work(found: &Findings<'_>) -> (u64, u64) {
-    let deeds = found.draft.foresight.deeds.iter().zip(&found.draft.spreads);
+fn work(sources: &PlanSources<'_>) -> (u64, u64) {
+    let deeds = sources.draft.dry_run.deeds.iter().zip(&sources.draft.spreads);
     let steps = deeds.filter(|(deed, _)| matches!(&deed.what, Deed::Activity { asked, .. } if is_step(asked)));
     steps.fold((0, 0), |(p50, p90), (_, spread)| (p50 + spread.p50_seconds, p90 + spread.p90_seconds))
 }
 
 /// Each release of the platform has its own operating system, so an update reboots the nodes of every pool that it waits for, and the
 /// control plane's; a migration of the network reboots all.
-fn nodes_rebooted(found: &Findings<'_>) -> usize {
+fn nodes_rebooted(sources: &PlanSources<'_>) -> usize {
     let of_pools = |pools: &[PoolState]| pools.iter().map(|pool| pool.nodes as usize).sum();
-    if let Some(migration) = &found.draft.migration {
+    if let Some(migration) = &sources.draft.migration {
         return of_pools(&migration.pools);
     }
-    if let Some(adoption) = &found.draft.adoption {
+    if let Some(adoption) = &sources.draft.adoption {
         let paused = adoption.rendered.iter().chain(&adoption.unrendered).filter(|pool| pool.waits_for_update());
         return adoption.left.all().count().max(paused.map(|pool| pool.nodes as usize).sum());
     }
-    let updates = activities::<AwaitControlPlane>(found).next().is_some();
-    let mut pools = learned::<ListPools, _>(found, |pools: Vec<PoolState>| vec![pools]).pop().unwrap_or_default();
-    let waited_for: Vec<_> = activities::<AwaitPool>(found).filter_map(|asked| asked.input.to().ok()).collect();
+    let updates = activities::<AwaitControlPlane>(sources).next().is_some();
+    let mut pools = from_results::<ListPools, _>(sources, |pools: Vec<PoolState>| vec![pools]).pop().unwrap_or_default();
+    let waited_for: Vec<_> = activities::<AwaitPool>(sources).filter_map(|asked| asked.input.to().ok()).collect();
     pools.retain(|pool| updates && pool.required || waited_for.iter().any(|wait: &AwaitPool| wait.pool == pool.name));
     of_pools(&pools)
 }
 
-fn facts(found: &Findings<'_>, path: Option<&UpdatePath>, target: Option<&Target>) -> Vec<(&'static str, String)> {
+fn facts(sources: &PlanSources<'_>, path: Option<&UpdatePath>, target: Option<&Target>) -> Vec<(&'static str, String)> {
     let mut facts = Vec::new();
     if let Some(path) = path {
         let hops = path.hops.iter().map(|hop| match &hop.release {
@@ -154,13 +147,13 @@ fn facts(found: &Findings<'_>, path: Option<&UpdatePath>, target: Option<&Target
             target.risks.iter().map(|risk| ("risk", format!("{}, {}: {}", risk.name, accepted(risk.accepted), risk.message))),
         );
     }
-    facts.extend(found.draft.central.iter().flat_map(of_central).map(|line| ("ovn-central", line)));
-    facts.extend(found.draft.adoption.iter().flat_map(of_adoption).map(|line| ("found", line)));
-    let migrated = found.draft.migration.as_ref().map(|migration| migration.pools.clone());
-    let listed = || learned::<ListPools, _>(found, |pools: Vec<PoolState>| vec![pools]).pop();
+    facts.extend(sources.draft.central.iter().flat_map(of_central).map(|line| ("ovn-central", line)));
+    facts.extend(sources.draft.adoption.iter().flat_map(of_adoption).map(|line| ("found", line)));
+    let migrated = sources.draft.migration.as_ref().map(|migration| migration.pools.clone());
+    let listed = || from_results::<ListPools, _>(sources, |pools: Vec<PoolState>| vec![pools]).pop();
     facts.extend(migrated.or_else(listed).iter().flatten().map(|pool| ("pools", of_pool(pool))));
-    facts.extend(ways::reboots_per_node(found).map(|times| ("reboots", format!("{times} per node"))));
-    facts.extend(outage(found).map(|(p50, p90)| {
+    facts.extend(methods::reboots_per_node(sources).map(|times| ("reboots", format!("{times} per node"))));
+    facts.extend(outage(sources).map(|(p50, p90)| {
         let (p50, p90) = (p50.div_ceil(60), p90.div_ceil(60));
         let text = format!(
             "no pod-to-pod traffic from the switch until all nodes have rebooted: about {p50} min (P90 {p90} min); the API is \
@@ -169,8 +162,8 @@ fn facts(found: &Findings<'_>, path: Option<&UpdatePath>, target: Option<&Target
         ("outage", text)
     }));
     // It concerns the control plane, which a run that only finishes paused pools leaves alone.
-    let moves = activities::<AwaitControlPlane>(found).next().is_some();
-    facts.extend(found.inventory.objection.iter().filter(|_| moves).map(|objection| ("not upgradeable", objection.clone())));
+    let moves = activities::<AwaitControlPlane>(sources).next().is_some();
+    facts.extend(sources.inventory.objection.iter().filter(|_| moves).map(|objection| ("not upgradeable", objection.clone())));
     facts
 }
 
@@ -183,10 +176,10 @@ fn of_pool(pool: &PoolState) -> String {
 }
 
 /// An update goes hop by hop, then pool by pool: each ends with the wait for it.
-fn parts(found: &Findings<'_>, steps: &[PlannedStep]) -> Vec<Part> {
+fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
     let asked = |step: &PlannedStep| {
         let same = |deed: &&Foreseen| matches!(&deed.what, Deed::Activity { asked, .. } if asked.summary == step.summary);
-        found.draft.foresight.deeds.iter().find(same).and_then(|deed| match &deed.what {
+        sources.draft.dry_run.deeds.iter().find(same).and_then(|deed| match &deed.what {
             Deed::Activity { asked, .. } => Some(asked),
             Deed::Gate { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => None,
         })
@@ -199,19 +192,19 @@ fn parts(found: &Findings<'_>, steps: &[PlannedStep]) -> Vec<Part> {
     let mut parts = Vec::new();
     let mut first_step = 0;
     if let Some(last) = steps[..first_request].iter().rposition(|(step, _)| step.class != Effect::Observe) {
-        parts.push(Part { title: "prepare".to_owned(), first_step });
+        parts.push(PlanSection { title: "prepare".to_owned(), first_step });
         first_step = last + 1;
     }
     for (place, (_, asked)) in steps.iter().enumerate().skip(first_step) {
         let Some(title) = asked.and_then(ended_by) else { continue };
-        parts.push(Part { title, first_step });
+        parts.push(PlanSection { title, first_step });
         let belongs = |(step, asked): &&(&PlannedStep, Option<&Asked>)| {
             step.gate.as_ref().is_some_and(|gate| gate.starts_with("layered-")) || asked.is_some_and(is::<AwaitWaveHealthy>)
         };
         first_step = place + 1 + steps[place + 1..].iter().take_while(belongs).count();
     }
     if first_step < steps.len() {
-        parts.push(Part { title: "finish".to_owned(), first_step });
+        parts.push(PlanSection { title: "finish".to_owned(), first_step });
     }
     parts
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use windlass_engine::{Json, Timestamp, signed_by};
 
-use crate::plan::Plan;
+use super::Plan;
 
 /// The format that this build writes and reads.
 const FORMAT: u32 = 1;

@@ -1,95 +1,70 @@
 //! From a draft of a run to the plan that people read and approve.
 
 use windlass_activities::network::infer::Inferred;
-use windlass_activities::network::reboot::AwaitReboots;
-use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::ovn::check::CentralReport;
 use windlass_activities::ovn::list;
 use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
 use windlass_activities::update::deadline::{Deadline, ReadDeadlines};
-use windlass_activities::update::estimate::Estimates;
-use windlass_activities::update::inventory::Inventory;
 use windlass_activities::update::pool::{ListPools, PoolState};
 use windlass_activities::update::release::{ResolvePath, UpdatePath};
 use windlass_activities::update::target::{ResolveTarget, Target};
-use windlass_activities::windows::{Calendar, FindWindow, Placement};
+use windlass_activities::windows::{FindWindow, Placement};
 use windlass_engine::foresee::{Asked, Deed};
-use windlass_engine::{Activity, Effect, Json, Registry, WorkflowError};
+use windlass_engine::{Effect, WorkflowError};
 
-use crate::foresight::{Draft, is};
+use super::oracle::is;
+use super::sources::{PlanSources, from_results, is_step, outage};
+use super::waits::{long_pause, wait_for_window};
+use super::{PlacedStep, Plan, PlannedStep};
 use crate::local::LocalUse;
-use crate::plan::{PlacedStep, Plan, PlannedStep};
-use crate::planned_waits::{long_pause, wait_for_window};
-
-/// What a plan is made of.
-pub struct Findings<'a> {
-    /// The workflow's registered name.
-    pub workflow: &'a str,
-    /// The cluster's id.
-    pub cluster: &'a str,
-    /// The run's input.
-    pub input: &'a Json,
-    /// The run as it would go.
-    pub draft: &'a Draft,
-    /// The cluster as the plan pins it.
-    pub inventory: &'a Inventory,
-    /// How long steps take, and how that is known.
-    pub estimates: &'a Estimates,
-    /// When steps may begin.
-    pub calendar: Option<&'a Calendar>,
-    /// What else a person should know.
-    pub notes: Vec<String>,
-    /// Knows the requests of each activity.
-    pub registry: &'a Registry,
-}
 
 /// Puts a plan together. Pure.
-pub fn plan(found: &Findings<'_>) -> Plan {
-    let preflight = found.draft.preflight.as_ref();
+pub fn plan(sources: &PlanSources<'_>) -> Plan {
+    let preflight = sources.draft.preflight.as_ref();
     let mut blockers: Vec<String> = preflight.iter().flat_map(|report| report.blockers()).map(ToString::to_string).collect();
     let mut warnings: Vec<String> = preflight.iter().flat_map(|report| report.warnings()).map(ToString::to_string).collect();
-    if let Some(central) = &found.draft.central {
+    if let Some(central) = &sources.draft.central {
         blockers.extend(central.blockers.iter().cloned());
         warnings.extend(central.warnings.iter().cloned());
         warnings.extend(central.upgrade_advice().filter(|_| central.blockers.is_empty()).map(|it| format!("afterwards {it}")));
     }
-    if let Some(migration) = &found.draft.migration {
+    if let Some(migration) = &sources.draft.migration {
         blockers.extend(migration.blockers.iter().cloned());
         warnings.extend(migration.warnings.iter().cloned());
     }
-    blockers.extend(found.draft.adoption.iter().flat_map(|adoption| adoption.refusals.iter().cloned()));
-    warnings.extend(found.draft.kuryr.iter().flat_map(crate::kuryr_to_ovn::report::warnings));
-    warnings.extend(found.notes.iter().cloned());
-    warnings.extend(learned::<ResolvePath, _>(found, |path: UpdatePath| path.notes));
-    warnings.extend(learned::<ResolveTarget, _>(found, |target: Target| target.notes));
-    warnings.extend(pressing(found));
-    warnings.extend(long_pause(&found.draft.foresight.deeds));
+    blockers.extend(sources.draft.adoption.iter().flat_map(|adoption| adoption.refusals.iter().cloned()));
+    warnings.extend(sources.draft.kuryr.iter().flat_map(crate::kuryr_to_ovn::report::warnings));
+    warnings.extend(sources.notes.iter().cloned());
+    warnings.extend(from_results::<ResolvePath, _>(sources, |path: UpdatePath| path.notes));
+    warnings.extend(from_results::<ResolveTarget, _>(sources, |target: Target| target.notes));
+    warnings.extend(near_deadlines(sources));
+    warnings.extend(long_pause(&sources.draft.dry_run.deeds));
     // Without the members, or the step, that a look did not find there is no way on, which its blockers have said.
-    let is_said = found.draft.central.as_ref().is_some_and(|central| !central.blockers.is_empty())
-        || found.draft.adoption.as_ref().is_some_and(|adoption| !adoption.refusals.is_empty());
-    if let Err(error) = found.draft.foresight.end.as_ref()
-        && !is_said
+    let is_reported = sources.draft.central.as_ref().is_some_and(|central| !central.blockers.is_empty())
+        || sources.draft.adoption.as_ref().is_some_and(|adoption| !adoption.refusals.is_empty());
+    if let Err(error) = sources.draft.dry_run.end.as_ref()
+        && !is_reported
     {
         blockers.push(ending(error));
     }
     // The preflight says the same of the longest step.
     if !preflight.iter().flat_map(|report| report.blockers()).any(|check| check.id == "window") {
-        blockers.extend(never_fits(found));
+        blockers.extend(never_fits(sources));
     }
     let mut plan = Plan {
-        workflow: found.workflow.to_owned(),
-        cluster: found.cluster.to_owned(),
-        facts: facts(found),
-        nodes: found.inventory.nodes.clone(),
-        steps: steps(found),
-        calendar: found.calendar.cloned(),
-        placements: placements(found),
-        restores: restores(found),
-        local: LocalUse::of(found.workflow, found.input).lines(),
+        workflow: sources.workflow.to_owned(),
+        cluster: sources.cluster.to_owned(),
+        facts: facts(sources),
+        nodes: sources.inventory.nodes.clone(),
+        steps: steps(sources),
+        calendar: sources.calendar.cloned(),
+        placements: placements(sources),
+        restores: restores(sources),
+        local: LocalUse::of(sources.workflow, sources.input).lines(),
         blockers,
         warnings,
-        reckoned_from: reckoned_from(found),
-        input_digest: blake3::hash(found.input.to_string().as_bytes()).to_hex()[..16].to_owned(),
+        reckoned_from: reckoned_from(sources),
+        input_digest: blake3::hash(sources.input.to_string().as_bytes()).to_hex()[..16].to_owned(),
         digest: String::new(),
     };
     plan.digest = plan.digest_of_content();
@@ -97,10 +72,10 @@ pub fn plan(found: &Findings<'_>) -> Plan {
 }
 
 /// How the times are known that count for this workflow: a change of members has its own, a migration of the network no update.
-fn reckoned_from(found: &Findings<'_>) -> Vec<String> {
-    let counts = |line: &&String| found.draft.migration.is_none() || !line.starts_with("control plane");
-    let all = found.estimates.source.iter().filter(counts).cloned();
-    if found.draft.central.is_some() { Vec::new() } else { all.collect() }
+fn reckoned_from(sources: &PlanSources<'_>) -> Vec<String> {
+    let counts = |line: &&String| sources.draft.migration.is_none() || !line.starts_with("control plane");
+    let all = sources.estimates.source.iter().filter(counts).cloned();
+    if sources.draft.central.is_some() { Vec::new() } else { all.collect() }
 }
 
 fn ending(error: &WorkflowError) -> String {
@@ -108,12 +83,12 @@ fn ending(error: &WorkflowError) -> String {
 }
 
 /// A step that no window can hold stops the plan, not the run on its second weekend.
-fn never_fits(found: &Findings<'_>) -> Vec<String> {
-    let refused = found.draft.foresight.deeds.iter().filter_map(|deed| match &deed.what {
+fn never_fits(sources: &PlanSources<'_>) -> Vec<String> {
+    let refused = sources.draft.dry_run.deeds.iter().filter_map(|deed| match &deed.what {
         Deed::Activity { asked, result: Err(error) } if is::<FindWindow>(asked) => Some(error.message.as_str()),
         Deed::Activity { .. } | Deed::Gate { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => None,
     });
-    let help = match (&found.draft.central, &found.draft.migration) {
+    let help = match (&sources.draft.central, &sources.draft.migration) {
         (Some(_), _) | (_, Some(_)) => "or use a longer window",
         (None, None) => {
             "or set how long updates take here (--expect-hop, --expect-node), or update some nodes of a pool first (--canary)"
@@ -123,9 +98,9 @@ fn never_fits(found: &Findings<'_>) -> Vec<String> {
 }
 
 /// Deadlines that come nearer than they should before the run is expected to be over.
-fn pressing(found: &Findings<'_>) -> Vec<String> {
-    let Some(over) = found.draft.foresight.deeds.last().map(|deed| deed.ends) else { return Vec::new() };
-    let mut lines = learned::<ReadDeadlines, _>(found, |deadlines: Vec<Deadline>| {
+fn near_deadlines(sources: &PlanSources<'_>) -> Vec<String> {
+    let Some(over) = sources.draft.dry_run.deeds.last().map(|deed| deed.ends) else { return Vec::new() };
+    let mut lines = from_results::<ReadDeadlines, _>(sources, |deadlines: Vec<Deadline>| {
         let near = deadlines.into_iter().filter(|deadline| deadline.warn_at() <= over);
         near.map(|deadline| format!("{} at {} ({}): {}", deadline.what, deadline.at, deadline.source, deadline.consequence))
             .collect()
@@ -135,8 +110,8 @@ fn pressing(found: &Findings<'_>) -> Vec<String> {
 }
 
 /// What was resolved. An approval is for these words, and plan files have them: they stay as they are. People read those of the outline.
-fn facts(found: &Findings<'_>) -> Vec<String> {
-    let mut facts = learned::<ResolvePath, _>(found, |path: UpdatePath| {
+fn facts(sources: &PlanSources<'_>) -> Vec<String> {
+    let mut facts = from_results::<ResolvePath, _>(sources, |path: UpdatePath| {
         let mut lines = vec![format!("from {} ({})", path.from.version, path.from.digest())];
         lines.extend(path.hops.iter().map(|hop| match &hop.release {
             Some(release) => format!("to {} ({})", release.version, release.digest()),
@@ -146,7 +121,7 @@ fn facts(found: &Findings<'_>) -> Vec<String> {
         lines.extend((!path.hops.is_empty()).then(|| format!("edges read from {}", path.source)));
         lines
     });
-    facts.extend(learned::<ResolveTarget, _>(found, |target: Target| {
+    facts.extend(from_results::<ResolveTarget, _>(sources, |target: Target| {
         let mut lines = vec![
             format!("from {} ({})", target.from.version, target.from.digest()),
             format!("to {} ({})", target.release.title(), target.release.digest()),
@@ -157,41 +132,29 @@ fn facts(found: &Findings<'_>) -> Vec<String> {
             .extend(target.risks.iter().map(|risk| format!("risk {}, {}: {}", risk.name, accepted(risk.accepted), risk.message)));
         lines
     }));
-    facts.extend(found.draft.central.iter().flat_map(of_central));
-    facts.extend(found.draft.adoption.iter().flat_map(of_adoption));
-    match &found.draft.migration {
+    facts.extend(sources.draft.central.iter().flat_map(of_central));
+    facts.extend(sources.draft.adoption.iter().flat_map(of_adoption));
+    match &sources.draft.migration {
         Some(migration) => {
             facts.extend(migration.pools.iter().map(of_pool));
-            facts.extend(crate::ways::reboots_per_node(found).map(|times| format!("reboots: {times} per node")));
-            facts.extend(outage(found).map(of_outage));
+            facts.extend(super::methods::reboots_per_node(sources).map(|times| format!("reboots: {times} per node")));
+            facts.extend(outage(sources).map(of_outage));
         }
-        None => facts.extend(learned::<ListPools, _>(found, |pools: Vec<PoolState>| pools.iter().map(of_pool).collect())),
+        None => facts.extend(from_results::<ListPools, _>(sources, |pools: Vec<PoolState>| pools.iter().map(of_pool).collect())),
     }
-    facts.extend(found.inventory.objection.iter().map(|objection| format!("not upgradeable: {objection}")));
-    facts.extend(found.inventory.conditional.iter().map(|update| format!("offered with risks: {update}")));
+    facts.extend(sources.inventory.objection.iter().map(|objection| format!("not upgradeable: {objection}")));
+    facts.extend(sources.inventory.conditional.iter().map(|update| format!("offered with risks: {update}")));
     facts
 }
 
 /// How far a migration has come that is taken over, with all that this rests on.
-pub(crate) fn of_adoption(adoption: &Inferred) -> Vec<String> {
+pub(super) fn of_adoption(adoption: &Inferred) -> Vec<String> {
     let seen = adoption.evidence.iter().map(|line| format!("seen: {line}"));
     seen.chain(adoption.done.iter().map(|line| format!("done, and not done again: {line}"))).collect()
 }
 
 fn of_pool(pool: &PoolState) -> String {
     format!("pool {}: {} nodes, {} at a time, at {}", pool.name, pool.nodes, pool.max_unavailable, pool.rolled_out)
-}
-
-/// How long pods are without a network: from the switch of the plugin until the cluster is well on the other one; P50 and P90 in seconds.
-pub(crate) fn outage(found: &Findings<'_>) -> Option<(u64, u64)> {
-    let deeds = &found.draft.foresight.deeds;
-    let at = |name: &str| {
-        let is = |deed: &Deed| matches!(deed, Deed::Activity { asked, .. } if asked.activity == name);
-        deeds.iter().position(|deed| is(&deed.what))
-    };
-    let (from, to) = (at(SwitchPlugin::NAME.as_str())?, at(AwaitReboots::NAME.as_str())?);
-    let within = found.draft.spreads.get(from..=to)?;
-    Some((within.iter().map(|spread| spread.p50_seconds).sum(), within.iter().map(|spread| spread.p90_seconds).sum()))
 }
 
 /// The outage as a fact of the plan. The words are part of the digest.
@@ -210,7 +173,7 @@ fn of_outage((p50, p90): (u64, u64)) -> String {
 }
 
 /// ovn-central in words; who leads may change at any time, and is left to the warnings.
-pub(crate) fn of_central(report: &CentralReport) -> Vec<String> {
+pub(super) fn of_central(report: &CentralReport) -> Vec<String> {
     let central = &report.central;
     let version = central.version.as_ref().map_or_else(|| "of no known version".to_owned(), ToString::to_string);
     let mut lines = vec![format!("ovn-central {version}, NODE_IPS {}", list(&central.node_ips))];
@@ -230,24 +193,11 @@ pub(crate) fn of_central(report: &CentralReport) -> Vec<String> {
     lines
 }
 
-/// What the foreseen results of an activity say, in order.
-pub(crate) fn learned<A: Activity, R>(found: &Findings<'_>, extract: impl Fn(A::Output) -> Vec<R>) -> Vec<R> {
-    let mut lines = Vec::new();
-    for deed in &found.draft.foresight.deeds {
-        if let Deed::Activity { asked, result: Ok(output) } = &deed.what
-            && is::<A>(asked)
-        {
-            lines.extend(output.to().map(&extract).unwrap_or_default());
-        }
-    }
-    lines
-}
-
 /// The keys of changes that are done, or owed.
 const OWED: [&str; 3] = [crate::kuryr_to_ovn::OWED, crate::network_migration::OWED, crate::ovn_central::OWED];
 
-fn restores(found: &Findings<'_>) -> Vec<String> {
-    let held = found.draft.foresight.deeds.iter().filter_map(|deed| match &deed.what {
+fn restores(sources: &PlanSources<'_>) -> Vec<String> {
+    let held = sources.draft.dry_run.deeds.iter().filter_map(|deed| match &deed.what {
         // A change that is not done is owed, not given back.
         Deed::Hold { key, .. } if OWED.contains(&key.as_str()) => None,
         Deed::Hold { text, .. } => Some(text.clone()),
@@ -257,9 +207,9 @@ fn restores(found: &Findings<'_>) -> Vec<String> {
 }
 
 /// The steps that people read: what is written, what is waited for, what is checked. Short reads and sleeps are left out.
-fn steps(found: &Findings<'_>) -> Vec<PlannedStep> {
+fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
     let mut steps = Vec::new();
-    for (deed, spread) in found.draft.foresight.deeds.iter().zip(&found.draft.spreads) {
+    for (deed, spread) in sources.draft.dry_run.deeds.iter().zip(&sources.draft.spreads) {
         match &deed.what {
             // That a deadline presses is a warning, not a point of the procedure.
             Deed::Gate { gate, .. } if gate.starts_with("deadline-") => {}
@@ -281,7 +231,7 @@ fn steps(found: &Findings<'_>) -> Vec<PlannedStep> {
                 summary: asked.summary.clone(),
                 class: asked.class,
                 gate: asked.approval.clone(),
-                requests: requests(found, asked),
+                requests: requests(sources, asked),
                 p50_seconds: spread.p50_seconds,
                 p90_seconds: spread.p90_seconds,
                 expected_at: Some(deed.begins),
@@ -293,14 +243,14 @@ fn steps(found: &Findings<'_>) -> Vec<PlannedStep> {
 }
 
 /// What is not known yet is not shown as if it were.
-fn requests(found: &Findings<'_>, asked: &Asked) -> Vec<String> {
-    if asked.summary.ends_with(UNKNOWN_UNTIL_HOP) { Vec::new() } else { found.registry.requests(&asked.activity, &asked.input) }
+fn requests(sources: &PlanSources<'_>, asked: &Asked) -> Vec<String> {
+    if asked.summary.ends_with(UNKNOWN_UNTIL_HOP) { Vec::new() } else { sources.registry.requests(&asked.activity, &asked.input) }
 }
 
 /// The windows that the steps were foreseen to begin in.
-fn placements(found: &Findings<'_>) -> Vec<PlacedStep> {
+fn placements(sources: &PlanSources<'_>) -> Vec<PlacedStep> {
     let mut placed = Vec::new();
-    for deed in &found.draft.foresight.deeds {
+    for deed in &sources.draft.dry_run.deeds {
         if let Deed::Activity { asked, result: Ok(output) } = &deed.what
             && is::<FindWindow>(asked)
             && let (Ok(find), Ok(placement)) = (asked.input.to::<FindWindow>(), output.to::<Placement>())
@@ -311,9 +261,4 @@ fn placements(found: &Findings<'_>) -> Vec<PlacedStep> {
         }
     }
     placed
-}
-
-pub(crate) fn is_step(asked: &Asked) -> bool {
-    let short_read = ["read-", "list-", "find-"].iter().any(|prefix| asked.activity.starts_with(prefix));
-    !(short_read && asked.class == Effect::Observe)
 }

@@ -6,14 +6,14 @@ use windlass_activities::windows::{FindWindow, Placement};
 use windlass_engine::foresee::{Asked, Deed, Foreseen};
 use windlass_engine::{Effect, Json, Timestamp};
 
+use super::PlannedStep;
 use crate::duration::in_words;
-use crate::plan::PlannedStep;
 use crate::temporary_changes::paused_pool;
 use crate::window::reason_to_wait;
 
 /// The wait for a window as a step of the plan: there whenever the step is bound to windows, so that the same plan comes out when one is
 /// open.
-pub(crate) fn wait_for_window(now: Timestamp, asked: &Asked, output: &Json) -> Option<PlannedStep> {
+pub(super) fn wait_for_window(now: Timestamp, asked: &Asked, output: &Json) -> Option<PlannedStep> {
     let (find, placement) = (asked.input.to::<FindWindow>().ok()?, output.to::<Placement>().ok()?);
     let wait = placement.begin_at.since(now).as_secs();
     Some(PlannedStep {
@@ -31,7 +31,7 @@ pub(crate) fn wait_for_window(now: Timestamp, asked: &Asked, output: &Json) -> O
 const LONG: Duration = Duration::from_secs(24 * 3600);
 
 /// That pools stay paused between windows, and why.
-pub(crate) fn long_pause(deeds: &[Foreseen]) -> Option<String> {
+pub(super) fn long_pause(deeds: &[Foreseen]) -> Option<String> {
     let paused = deeds.iter().find(|deed| matches!(&deed.what, Deed::Hold { key, .. } if paused_pool(key).is_some()))?;
     let released = deeds.iter().rfind(|deed| matches!(&deed.what, Deed::GiveBack { key } if paused_pool(key).is_some()))?;
     let length = released.begins.since(paused.begins);
@@ -62,8 +62,8 @@ mod tests {
                 deed(until, Deed::GiveBack { key: "pool/worker/paused".to_owned() }),
                 deed(900, Deed::GiveBack { key: "machine-health-check/workers/paused".to_owned() }),
             ];
-            let said = long_pause(&deeds);
-            assert_eq!(said.as_deref().map(|text| text.split(',').next().unwrap_or_default()), expect);
+            let warning = long_pause(&deeds);
+            assert_eq!(warning.as_deref().map(|text| text.split(',').next().unwrap_or_default()), expect);
         };
         check(60, None);
         check(50 + 14 * 24 + 3, Some("pools stay paused for up to 14 d 3 h"));

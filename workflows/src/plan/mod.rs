@@ -1,10 +1,27 @@
 //! What a run would do, resolved and estimated before anything is changed.
+//!
+//! [`draft`] dry-runs the workflow, [`plan`] describes that as a [`Plan`], and [`outline()`] sums it up.
+
+mod describe;
+mod file;
+mod methods;
+mod oracle;
+mod outline;
+mod sources;
+mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::windows::{Calendar, Placement};
 use windlass_engine::{Effect, Timestamp};
+
+pub use describe::plan;
+pub use file::{PlanFile, PlanFileError};
+pub use methods::MigrationMethod;
+pub use oracle::{Draft, DraftError, draft};
+pub use outline::{Canary, Outline, PlanSection, outline};
+pub use sources::PlanSources;
 
 /// The steps of a run in order, with what a person must know to approve it.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]

@@ -8,17 +8,15 @@ use windlass_activities::network::live::AwaitLivePhase;
 use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::pool::{AwaitPool, PoolState};
-use windlass_engine::{Activity, Json};
+use windlass_engine::Activity;
 
+use super::oracle::migration_of;
+use super::sources::{PlanSources, activities, outage};
 use crate::duration::in_words;
-use crate::kuryr_to_ovn::KuryrMigration;
-use crate::network_migration::NetworkMigration;
-use crate::outline::activities;
-use crate::planning::{Findings, outage};
 
 /// One way to migrate this cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct Way {
+pub struct MigrationMethod {
     /// `offline` or `live`.
     pub name: &'static str,
     /// Whether the plan is for this way.
@@ -34,16 +32,16 @@ pub struct Way {
 }
 
 /// Compares the ways, given how long the planned one takes; empty where there is no choice.
-pub(crate) fn compare(found: &Findings<'_>, planned_seconds: u64) -> Vec<Way> {
-    let (Some(report), Some(input)) = (&found.draft.migration, migration_of(found.input)) else { return Vec::new() };
+pub(super) fn compare(sources: &PlanSources<'_>, planned_seconds: u64) -> Vec<MigrationMethod> {
+    let (Some(report), Some(input)) = (&sources.draft.migration, migration_of(sources.input)) else { return Vec::new() };
     let Some(blockers) = report.ways.clone().filter(|_| !input.adopt) else { return Vec::new() };
     // Both roll the pools out once. Then offline has its outage, and live a second rollout.
-    let outage = outage(found).map_or(Spread::REBOOT_ALL.p50_seconds + 2 * Spread::RECONCILE.p50_seconds, |(p50, _)| p50);
-    let only_live = rollout(found.estimates, &report.pools).p50_seconds + 2 * Spread::DAEMON_ROLLOUT.p50_seconds;
+    let outage = outage(sources).map_or(Spread::REBOOT_ALL.p50_seconds + 2 * Spread::RECONCILE.p50_seconds, |(p50, _)| p50);
+    let only_live = rollout(sources.estimates, &report.pools).p50_seconds + 2 * Spread::DAEMON_ROLLOUT.p50_seconds;
     let shared = planned_seconds.saturating_sub(if input.live { only_live } else { outage });
     let prefers_live = blockers.live.is_empty();
     vec![
-        Way {
+        MigrationMethod {
             name: "offline",
             planned: !input.live,
             recommended: !prefers_live,
@@ -51,7 +49,7 @@ pub(crate) fn compare(found: &Findings<'_>, planned_seconds: u64) -> Vec<Way> {
             p50_seconds: shared + outage,
             blockers: blockers.offline,
         },
-        Way {
+        MigrationMethod {
             name: "live",
             planned: input.live,
             recommended: prefers_live,
@@ -63,16 +61,16 @@ pub(crate) fn compare(found: &Findings<'_>, planned_seconds: u64) -> Vec<Way> {
 }
 
 /// The comparison as labelled lines.
-pub(crate) fn in_lines(ways: &[Way]) -> Vec<(&'static str, String)> {
-    let Some(better) = ways.iter().find(|way| way.recommended) else { return Vec::new() };
+pub(super) fn describe(ways: &[MigrationMethod]) -> Vec<(&'static str, String)> {
+    let Some(better) = ways.iter().find(|method| method.recommended) else { return Vec::new() };
     let time = |seconds: u64| in_words(Duration::from_secs(seconds.div_ceil(60) * 60));
     let mut lines = Vec::new();
-    for way in ways {
+    for method in ways {
         let outage =
-            if way.outage_seconds == 0 { "no outage".to_owned() } else { format!("outage {}", time(way.outage_seconds)) };
-        let planned = if way.planned { " (this plan)" } else { "" };
-        lines.push((way.name, format!("about {}, {outage}{planned}", time(way.p50_seconds))));
-        lines.extend(way.blockers.iter().map(|blocker| (way.name, format!("blocked: {blocker}"))));
+            if method.outage_seconds == 0 { "no outage".to_owned() } else { format!("outage {}", time(method.outage_seconds)) };
+        let planned = if method.planned { " (this plan)" } else { "" };
+        lines.push((method.name, format!("about {}, {outage}{planned}", time(method.p50_seconds))));
+        lines.extend(method.blockers.iter().map(|blocker| (method.name, format!("blocked: {blocker}"))));
     }
     let advice = match (better.name, better.planned) {
         ("live", true) => "live, which the vendor prefers",
@@ -86,13 +84,13 @@ pub(crate) fn in_lines(ways: &[Way]) -> Vec<(&'static str, String)> {
 }
 
 /// How often each node reboots in a migration; none for one that is taken over, whose nodes differ.
-pub(crate) fn reboots_per_node(found: &Findings<'_>) -> Option<usize> {
-    let pool = &found.draft.migration.as_ref()?.pools.first()?.name;
-    migration_of(found.input).filter(|input| !input.adopt)?;
-    let at_once = activities::<AwaitReboots>(found).count();
+pub(super) fn reboots_per_node(sources: &PlanSources<'_>) -> Option<usize> {
+    let pool = &sources.draft.migration.as_ref()?.pools.first()?.name;
+    migration_of(sources.input).filter(|input| !input.adopt)?;
+    let at_once = activities::<AwaitReboots>(sources).count();
     let rollouts =
-        activities::<AwaitPool>(found).filter(|asked| asked.input.to().is_ok_and(|wait: AwaitPool| wait.pool == *pool)).count();
-    let live = activities::<AwaitLivePhase>(found)
+        activities::<AwaitPool>(sources).filter(|asked| asked.input.to().is_ok_and(|wait: AwaitPool| wait.pool == *pool)).count();
+    let live = activities::<AwaitLivePhase>(sources)
         .filter(|asked| asked.input.to().is_ok_and(|wait: AwaitLivePhase| wait.phase.reboots()))
         .count();
     Some(at_once + rollouts + live)
@@ -101,9 +99,4 @@ pub(crate) fn reboots_per_node(found: &Findings<'_>) -> Option<usize> {
 /// All pools roll out, counted one after the other as in the steps of a plan.
 fn rollout(estimates: &Estimates, pools: &[PoolState]) -> Spread {
     pools.iter().map(|pool| estimates.pool(pool.nodes, &pool.max_unavailable)).sum()
-}
-
-/// The migration in the input of a run, if it has one.
-pub(crate) fn migration_of(input: &Json) -> Option<NetworkMigration> {
-    input.to().or_else(|_| input.to().map(|kuryr: KuryrMigration| kuryr.migration)).ok()
 }

@@ -21,12 +21,13 @@ use windlass_engine::foresee::{Answer, Asked, Deed, Foresight, Oracle, Unforesee
 use windlass_engine::{Activity, ActivityError, Clock, FailureKind, Json, Registry, Timestamp};
 
 use crate::catalogue;
-use crate::ways::migration_of;
+use crate::kuryr_to_ovn::KuryrMigration;
+use crate::network_migration::NetworkMigration;
 
 /// A run as it would go, with what was found out on the way.
 pub struct Draft {
     /// What it would do.
-    pub foresight: Foresight,
+    pub dry_run: Foresight,
     /// What the preflight found.
     pub preflight: Option<PreflightReport>,
     /// What the look at ovn-central found.
@@ -42,7 +43,7 @@ pub struct Draft {
 }
 
 /// Why there is no plan.
-pub type NoDraft = Unforeseeable<ActivityError>;
+pub type DraftError = Unforeseeable<ActivityError>;
 
 /// Leads a workflow along what would happen; reads the cluster, changes nothing.
 ///
@@ -54,9 +55,9 @@ pub async fn draft(
     workflow: &str,
     input: &Json,
     estimates: &Estimates,
-) -> Result<Draft, NoDraft> {
+) -> Result<Draft, DraftError> {
     let registry = catalogue::register(Registry::new(), cluster);
-    let mut teller = Teller {
+    let mut oracle = PlanOracle {
         registry: &registry,
         clock,
         estimates: estimates.clone(),
@@ -76,18 +77,18 @@ pub async fn draft(
         kuryr: None,
         spreads: Vec::new(),
     };
-    let foresight = foresee(&registry, workflow, input, clock.now(), &mut teller).await?;
-    let mut spreads = std::mem::take(&mut teller.spreads).into_iter();
-    let of_deed = |deed: &Deed| match deed {
+    let dry_run = foresee(&registry, workflow, input, clock.now(), &mut oracle).await?;
+    let mut spreads = std::mem::take(&mut oracle.spreads).into_iter();
+    let of_step = |deed: &Deed| match deed {
         Deed::Activity { .. } => spreads.next().unwrap_or(Spread::REQUEST),
         Deed::Gate { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => Spread::ZERO,
     };
-    let spreads = foresight.deeds.iter().map(|deed| &deed.what).map(of_deed).collect();
-    let Teller { preflight, central, migration, adoption, kuryr, .. } = teller;
-    Ok(Draft { foresight, preflight, central, migration, adoption, kuryr, spreads })
+    let spreads = dry_run.deeds.iter().map(|deed| &deed.what).map(of_step).collect();
+    let PlanOracle { preflight, central, migration, adoption, kuryr, .. } = oracle;
+    Ok(Draft { dry_run, preflight, central, migration, adoption, kuryr, spreads })
 }
 
-struct Teller<'a> {
+struct PlanOracle<'a> {
     registry: &'a Registry,
     clock: &'a Arc<dyn Clock>,
     estimates: Estimates,
@@ -102,7 +103,7 @@ struct Teller<'a> {
     spreads: Vec<Spread>,
 }
 
-impl Oracle for Teller<'_> {
+impl Oracle for PlanOracle<'_> {
     type Error = ActivityError;
 
     async fn answer(&mut self, asked: &Asked, now: Timestamp) -> Result<Answer, ActivityError> {
@@ -111,7 +112,7 @@ impl Oracle for Teller<'_> {
         self.spreads.push(spread);
         let result = match planned {
             PlannedResult::Assume => self.registry.foresee(&asked.activity, &asked.input).ok_or_else(|| unpredictable(asked)),
-            PlannedResult::Run => self.look(asked, now).await.and_then(|output| self.learn(asked, &card, output)),
+            PlannedResult::Run => self.read_with_retries(asked, now).await.and_then(|output| self.learn(asked, &card, output)),
             PlannedResult::Predicted(output) => Ok(output),
         };
         if is::<AwaitControlPlane>(asked) {
@@ -126,16 +127,16 @@ impl Oracle for Teller<'_> {
     }
 }
 
-impl Teller<'_> {
+impl PlanOracle<'_> {
     /// Tries a read again for as long as an API server takes to restart.
-    async fn look(&self, asked: &Asked, now: Timestamp) -> Result<Json, ActivityError> {
+    async fn read_with_retries(&self, asked: &Asked, now: Timestamp) -> Result<Json, ActivityError> {
         // Each try begins at the same moment: what it took to be heard is no part of the run.
         let clock = || Arc::new(ShiftedClock { base: self.clock.clone(), since: self.clock.now(), began: now });
-        for attempt in 1..MOST_LOOKS {
+        for attempt in 1..MAX_READ_ATTEMPTS {
             match self.registry.look(&asked.activity, &asked.input, clock()).await {
                 Err(error) if error.kind == FailureKind::Transient && error.code != "unauthorized" => {
-                    let wished = Duration::from_secs(error.retry_after_seconds.unwrap_or(0));
-                    let pause = wished.clamp(Duration::from_secs(1), LONGEST_WISH) * attempt;
+                    let retry_after = Duration::from_secs(error.retry_after_seconds.unwrap_or(0));
+                    let pause = retry_after.clamp(Duration::from_secs(1), MAX_RETRY_AFTER) * attempt;
                     self.clock.sleep_until(self.clock.now().plus(pause)).await;
                 }
                 outcome => return outcome,
@@ -147,28 +148,28 @@ impl Teller<'_> {
     /// Keeps what later answers depend on, and answers as the cluster will be when the run comes there.
     fn learn(&mut self, asked: &Asked, card: &Card, mut output: Json) -> Result<Json, ActivityError> {
         if is::<Preflight>(asked) {
-            self.preflight = Some(read(&output)?);
+            self.preflight = Some(from_json(&output)?);
             // A plan shows what comes after a blocker, too; it is the start that refuses.
-            output = written(&PreflightReport { checks: Vec::new(), drains: Vec::new() })?;
+            output = to_json(&PreflightReport { checks: Vec::new(), drains: Vec::new() })?;
         } else if is::<CheckCentral>(asked) {
-            let report = self.central.insert(read(&output)?);
-            output = written(&CentralReport { blockers: Vec::new(), ..report.clone() })?;
+            let report = self.central.insert(from_json(&output)?);
+            output = to_json(&CentralReport { blockers: Vec::new(), ..report.clone() })?;
         } else if is::<CheckMigration>(asked) {
-            let report = self.migration.insert(read(&output)?);
+            let report = self.migration.insert(from_json(&output)?);
             self.state.pools = rollouts(&self.estimates, &report.pools);
-            output = written(&MigrationReport { blockers: Vec::new(), ..report.clone() })?;
+            output = to_json(&MigrationReport { blockers: Vec::new(), ..report.clone() })?;
         } else if is::<InferStep>(asked) {
-            self.adoption = Some(read(&output)?);
+            self.adoption = Some(from_json(&output)?);
         } else if is::<CaptureKuryr>(asked) {
-            let inventory = self.kuryr.insert(read(&output)?);
+            let inventory = self.kuryr.insert(from_json(&output)?);
             // Pods come and go every minute: what is there when its turn comes is shown at the gate, each with its id.
-            output = written(&KuryrInventory { cluster: inventory.cluster.clone(), ..KuryrInventory::default() })?;
+            output = to_json(&KuryrInventory { cluster: inventory.cluster.clone(), ..KuryrInventory::default() })?;
         } else if is::<ChooseWaves>(asked) {
-            self.waves = Some(read(&output)?);
+            self.waves = Some(from_json(&output)?);
         } else if is::<ListPools>(asked) {
-            let pools = with_waves(read(&output)?, self.waves.as_ref());
+            let pools = with_waves(from_json(&output)?, self.waves.as_ref());
             self.state.pools = rollouts(&self.estimates, &pools);
-            output = written(&pools)?;
+            output = to_json(&pools)?;
         } else if let Some(report) = &mut self.migration {
             // Without a report the run itself says why it would end.
             report.blockers.extend(card.take_blockers(&mut output).map_err(|e| unreadable(&e))?);
@@ -177,7 +178,7 @@ impl Teller<'_> {
     }
 }
 
-pub(crate) fn is<A: Activity>(asked: &Asked) -> bool {
+pub(super) fn is<A: Activity>(asked: &Asked) -> bool {
     asked.activity == A::NAME.as_str()
 }
 
@@ -191,10 +192,10 @@ fn unpredictable(asked: &Asked) -> ActivityError {
 }
 
 /// How often a read is tried before the plan is given up: an API server that restarts is back within half a minute.
-const MOST_LOOKS: u32 = 7;
+const MAX_READ_ATTEMPTS: u32 = 7;
 
 /// A server may ask for a delay, but nobody waits for a plan for long.
-const LONGEST_WISH: Duration = Duration::from_secs(10);
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(10);
 
 /// A clock that another one drives from a moment of its own: a look into a window of next week is made as if next week were now.
 struct ShiftedClock {
@@ -231,14 +232,19 @@ fn with_waves(mut pools: Vec<PoolState>, waves: Option<&Waves>) -> Vec<PoolState
     pools
 }
 
-fn written<T: serde::Serialize>(value: &T) -> Result<Json, ActivityError> {
+fn to_json<T: serde::Serialize>(value: &T) -> Result<Json, ActivityError> {
     Json::of(value).map_err(|e| unreadable(&e))
 }
 
-fn read<T: serde::de::DeserializeOwned>(json: &Json) -> Result<T, ActivityError> {
+fn from_json<T: serde::de::DeserializeOwned>(json: &Json) -> Result<T, ActivityError> {
     json.to().map_err(|e| unreadable(&e))
 }
 
 fn unreadable(error: &serde_json::Error) -> ActivityError {
     ActivityError::permanent("unreadable", format!("an answer can't be read by this build: {error}"))
+}
+
+/// The migration in the input of a run, if it has one.
+pub(super) fn migration_of(input: &Json) -> Option<NetworkMigration> {
+    input.to().or_else(|_| input.to().map(|kuryr: KuryrMigration| kuryr.migration)).ok()
 }

@@ -1,0 +1,71 @@
+//! What a plan is made of, and queries on it.
+
+use windlass_activities::network::reboot::AwaitReboots;
+use windlass_activities::network::switch::SwitchPlugin;
+use windlass_activities::update::estimate::Estimates;
+use windlass_activities::update::inventory::Inventory;
+use windlass_activities::windows::Calendar;
+use windlass_engine::foresee::{Asked, Deed};
+use windlass_engine::{Activity, Effect, Json, Registry};
+
+use super::oracle::{Draft, is};
+
+/// What a plan is made of.
+pub struct PlanSources<'a> {
+    /// The workflow's registered name.
+    pub workflow: &'a str,
+    /// The cluster's id.
+    pub cluster: &'a str,
+    /// The run's input.
+    pub input: &'a Json,
+    /// The run as it would go.
+    pub draft: &'a Draft,
+    /// The cluster as the plan pins it.
+    pub inventory: &'a Inventory,
+    /// How long steps take, and how that is known.
+    pub estimates: &'a Estimates,
+    /// When steps may begin.
+    pub calendar: Option<&'a Calendar>,
+    /// What else a person should know.
+    pub notes: Vec<String>,
+    /// Knows the requests of each activity.
+    pub registry: &'a Registry,
+}
+
+/// What the foreseen results of an activity say, in order.
+pub(super) fn from_results<A: Activity, R>(sources: &PlanSources<'_>, extract: impl Fn(A::Output) -> Vec<R>) -> Vec<R> {
+    let mut lines = Vec::new();
+    for deed in &sources.draft.dry_run.deeds {
+        if let Deed::Activity { asked, result: Ok(output) } = &deed.what
+            && is::<A>(asked)
+        {
+            lines.extend(output.to().map(&extract).unwrap_or_default());
+        }
+    }
+    lines
+}
+
+/// How long pods are without a network: from the switch of the plugin until the cluster is well on the other one; P50 and P90 in seconds.
+pub(super) fn outage(sources: &PlanSources<'_>) -> Option<(u64, u64)> {
+    let deeds = &sources.draft.dry_run.deeds;
+    let at = |name: &str| {
+        let is = |deed: &Deed| matches!(deed, Deed::Activity { asked, .. } if asked.activity == name);
+        deeds.iter().position(|deed| is(&deed.what))
+    };
+    let (from, to) = (at(SwitchPlugin::NAME.as_str())?, at(AwaitReboots::NAME.as_str())?);
+    let within = sources.draft.spreads.get(from..=to)?;
+    Some((within.iter().map(|spread| spread.p50_seconds).sum(), within.iter().map(|spread| spread.p90_seconds).sum()))
+}
+
+pub(super) fn is_step(asked: &Asked) -> bool {
+    let short_read = ["read-", "list-", "find-"].iter().any(|prefix| asked.activity.starts_with(prefix));
+    !(short_read && asked.class == Effect::Observe)
+}
+
+pub(super) fn activities<'a, A: Activity>(sources: &'a PlanSources<'_>) -> impl Iterator<Item = &'a Asked> {
+    let all = sources.draft.dry_run.deeds.iter().filter_map(|deed| match &deed.what {
+        Deed::Activity { asked, .. } => Some(asked),
+        Deed::Gate { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => None,
+    });
+    all.filter(|asked| is::<A>(asked))
+}

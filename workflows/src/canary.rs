@@ -15,9 +15,9 @@ use windlass_cluster::NodeName;
 use windlass_engine::{Gate, WorkflowContext, WorkflowError, WorkflowResult};
 
 use crate::declaration::{Activities, Declaration, Purpose, RoleScope, cards};
-use crate::limits::WAIT_RETRIES;
+use crate::limits::{WAIT_RETRIES, WAVE_MOVE_LIMIT};
 use crate::retry_or_ask::retry_or_ask;
-use crate::temporary_changes::TemporaryChanges;
+use crate::temporary_changes::{TemporaryChanges, revert_wave};
 
 pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Optional(
     Purpose::Canary,
@@ -73,7 +73,7 @@ pub async fn canary_drill(ctx: WorkflowContext, input: CanaryDrill) -> WorkflowR
 async fn drill(ctx: &WorkflowContext, spec: &CanarySpec, changes: &mut TemporaryChanges) -> WorkflowResult<DrillReport> {
     let waves = form(ctx, spec, changes).await?;
     for wave in &waves {
-        prove(ctx, wave, spec).await?;
+        verify(ctx, wave, spec).await?;
     }
     dissolve(ctx, &waves, changes).await?;
     Ok(DrillReport { waves })
@@ -85,13 +85,13 @@ pub(crate) async fn form(ctx: &WorkflowContext, spec: &CanarySpec, changes: &mut
     let chosen = ctx.run(ChooseWaves { spec: spec.clone() }).await?;
     // All of the pools first: one that renders differently is known before a single node has moved.
     for wave in &chosen.waves {
-        changes.hold_wave(ctx, wave)?;
+        changes.record_wave(ctx, wave)?;
         ctx.run(CreateWavePool { wave: wave.clone() }).await?;
         ctx.run(AwaitWaveRendered { wave: wave.clone() }).timeout(RENDER_LIMIT).retry(WAIT_RETRIES).await?;
     }
     for wave in &chosen.waves {
         ctx.run(LabelWave { wave: wave.clone() }).await?;
-        ctx.run(AwaitWaveFormed { wave: wave.clone() }).timeout(MOVE_LIMIT).retry(WAIT_RETRIES).await?;
+        ctx.run(AwaitWaveFormed { wave: wave.clone() }).timeout(WAVE_MOVE_LIMIT).retry(WAIT_RETRIES).await?;
     }
     Ok(chosen.waves)
 }
@@ -99,30 +99,30 @@ pub(crate) async fn form(ctx: &WorkflowContext, spec: &CanarySpec, changes: &mut
 /// Takes over the waves that an earlier run left, so that their nodes go back in the end.
 pub(crate) async fn take_over(ctx: &WorkflowContext, waves: &[Wave], changes: &mut TemporaryChanges) -> WorkflowResult<()> {
     for wave in waves {
-        changes.hold_wave(ctx, wave)?;
+        changes.record_wave(ctx, wave)?;
         ctx.run(AdoptWave { wave: wave.clone() }).await?;
     }
     Ok(())
 }
 
 /// Watches a wave whose pool was rolled out; if it fails, does what was wished for that case and asks a person.
-pub(crate) async fn prove(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
-    let why = match watch(ctx, wave, spec).await {
+pub(crate) async fn verify(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
+    let why = match soak(ctx, wave, spec).await {
         Err(WorkflowError::Activity { summary, error }) => format!("{summary}: {error}"),
         outcome => return outcome,
     };
     ctx.status(format!("canary wave {} failed: {why}", wave.name));
-    let (cordoned, told) = match spec.on_failure {
+    let (cordoned, notes) = match spec.on_failure {
         OnFailure::Hold => (Vec::new(), String::new()),
-        OnFailure::Drain => empty(ctx, wave).await?,
+        OnFailure::Drain => drain(ctx, wave).await?,
     };
     let question = format!(
-        "Canary wave {} failed: {why}\n{told}The other pools are unchanged. Approve to continue anyway. Rejecting ends the run; \
+        "Canary wave {} failed: {why}\n{notes}The other pools are unchanged. Approve to continue anyway. Rejecting ends the run; \
          pools that are paused stay paused.",
         wave.name
     );
     let error = match ctx.gate(Gate::new(canary_gate(&wave.name), question)).await {
-        Ok(_) => return refill(ctx, cordoned).await,
+        Ok(_) => return uncordon(ctx, cordoned).await,
         Err(WorkflowError::Rejected { by, reason, .. }) => {
             let reason = reason.map(|reason| format!(" ({reason})")).unwrap_or_default();
             format!("{by} stopped the run after canary wave {} failed{reason}: {why}", wave.name)
@@ -135,15 +135,15 @@ pub(crate) async fn prove(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec)
 }
 
 /// The probes at once, since a wave that is broken should not be watched for half an hour; and again after the soak.
-async fn watch(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
-    look(ctx, wave, spec, "right after its rollout").await?;
+async fn soak(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
+    check_health(ctx, wave, spec, "right after its rollout").await?;
     ctx.status(format!("canary wave {}: watching it for {} min", wave.name, spec.soak_minutes));
     let soak = ctx.sleep(Duration::from_secs(60 * u64::from(spec.soak_minutes)));
     soak.because(format!("the soak of canary wave {} to end", wave.name)).await?;
-    look(ctx, wave, spec, "after its soak").await
+    check_health(ctx, wave, spec, "after its soak").await
 }
 
-async fn look(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec, when: &str) -> WorkflowResult<()> {
+async fn check_health(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec, when: &str) -> WorkflowResult<()> {
     let health = AwaitWaveHealthy { wave: wave.clone(), limit_minutes: SETTLE_MINUTES };
     ctx.run(health).timeout(HEALTH_LIMIT).retry(WAIT_RETRIES).await?;
     if !spec.probes.is_empty() {
@@ -154,9 +154,9 @@ async fn look(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec, when: &str)
 }
 
 /// Cordons and drains a failed wave; says which nodes were cordoned, and how it went.
-async fn empty(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<(Vec<NodeName>, String)> {
+async fn drain(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<(Vec<NodeName>, String)> {
     let mut cordoned = Vec::new();
-    let mut told = Vec::new();
+    let mut notes = Vec::new();
     // All cordons first, or the pods of one failed node would move to the next.
     for node in &wave.nodes {
         let name = node.name.clone();
@@ -165,21 +165,21 @@ async fn empty(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<(Vec<NodeNa
             cordoned.push(name);
         } else {
             ctx.give_back(cordon_key(&name));
-            told.push(format!("node {name} was already cordoned"));
+            notes.push(format!("node {name} was already cordoned"));
         }
     }
     for node in &cordoned {
         let drain = DrainNode { node: node.clone(), limit_minutes: DRAIN_MINUTES };
         let drained = ctx.run(drain).timeout(DRAIN_LIMIT).retry(WAIT_RETRIES).await?;
-        told.push(format!("node {node} is cordoned and {} pods were evicted", drained.evicted));
-        told.extend(drained.left);
+        notes.push(format!("node {node} is cordoned and {} pods were evicted", drained.evicted));
+        notes.extend(drained.left);
     }
-    told.push(String::new());
-    Ok((cordoned, told.join(".\n")))
+    notes.push(String::new());
+    Ok((cordoned, notes.join(".\n")))
 }
 
 /// Lets pods back onto the nodes of a wave that a person took for well.
-async fn refill(ctx: &WorkflowContext, cordoned: Vec<NodeName>) -> WorkflowResult<()> {
+async fn uncordon(ctx: &WorkflowContext, cordoned: Vec<NodeName>) -> WorkflowResult<()> {
     for node in cordoned {
         match ctx.run(UncordonNode { node: node.clone() }).await? {
             NodeUncordoned::Uncordoned | NodeUncordoned::NotOurs | NodeUncordoned::Gone => ctx.give_back(cordon_key(&node)),
@@ -193,8 +193,8 @@ pub(crate) async fn dissolve(ctx: &WorkflowContext, waves: &[Wave], changes: &mu
     for wave in waves {
         ctx.status(format!("moving canary wave {} back into pool {}", wave.name, wave.source));
         let state = retry_or_ask(ctx, &format!("dissolve-{}", wave.name), |_| settled(ctx, wave)).await?;
-        give_wave_back(ctx, state).await?;
-        changes.wave_given_back(ctx, &wave.pool);
+        revert_wave(ctx, state).await?;
+        changes.mark_wave_reverted(ctx, &wave.pool);
     }
     Ok(())
 }
@@ -208,25 +208,6 @@ async fn settled(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<WaveState
         }
         state @ (WaveState::Gone | WaveState::Movable { .. }) => Ok(state),
     }
-}
-
-/// Gives a wave back in the one safe order: label off, nodes back, pool deleted. Says what is owed if that would reboot nodes.
-pub(crate) async fn give_wave_back(ctx: &WorkflowContext, state: WaveState) -> WorkflowResult<Option<String>> {
-    let (uid, wave) = match state {
-        WaveState::Gone => return Ok(None),
-        WaveState::Owed { why } => return Ok(Some(why)),
-        WaveState::Movable { uid, wave } => (uid, wave),
-    };
-    ctx.run(UnlabelWave { wave: wave.clone() }).await?;
-    if let Some(uid) = uid {
-        let back = ctx.run(AwaitWaveDissolved { wave: wave.clone() }).timeout(MOVE_LIMIT).retry(WAIT_RETRIES).await?;
-        ctx.run(DeleteWavePool { pool: wave.pool.clone(), uid }).await?;
-        if !back.rebooted.is_empty() {
-            let nodes: Vec<&str> = back.rebooted.iter().map(NodeName::as_str).collect();
-            ctx.status(format!("canary wave {}: {} rebooted unexpectedly while moving back", wave.name, nodes.join(", ")));
-        }
-    }
-    Ok(None)
 }
 
 /// The gate at which a failed wave is shown.
@@ -250,9 +231,6 @@ fn still_cordoned(nodes: &[NodeName]) -> String {
 
 /// Rendering takes seconds; the operator may be busy with another pool.
 const RENDER_LIMIT: Duration = Duration::from_secs(15 * 60);
-
-/// A node that changes pools without a reboot is done within a minute, and a pool's nodes may take turns.
-const MOVE_LIMIT: Duration = Duration::from_secs(2 * 3600);
 
 /// Operators settle within 20 minutes of a change; three times that is not settling.
 const SETTLE_MINUTES: u32 = 60;

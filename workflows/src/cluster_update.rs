@@ -12,7 +12,7 @@ use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::temporary_changes::HEALTH_CHECK_ACTIVITIES;
 use crate::terms::Terms;
-use crate::update::{Update, carry_out};
+use crate::update::{UpdateRun, execute};
 
 /// What is to be done, as the plan resolved it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -112,20 +112,20 @@ pub async fn cluster_update(ctx: WorkflowContext, input: ClusterUpdate) -> Workf
     // A release that only a digest names stands in no list of updates.
     let offered = target.release.is_named() && !target.disconnected;
     let hop = Hop { minor, release: Some(target.release.clone()) };
-    let update = Update {
+    let update = UpdateRun {
         new_channel: input.channel.as_ref(),
         channel: target.channel.as_ref().filter(|_| offered),
         from: &target.from,
         hops: if is_there { &[] } else { std::slice::from_ref(&hop) },
         terms: &input.terms,
-        again: again(&target.release),
+        continue_command: continue_command(&target.release),
     };
-    let done = carry_out(&ctx, &update).await?;
+    let done = execute(&ctx, &update).await?;
     Ok(ClusterReport { from: target.from.clone(), through: done.through, pools: done.pools, evidence: done.evidence })
 }
 
 /// The command that continues an update of this kind.
-fn again(release: &Release) -> String {
+fn continue_command(release: &Release) -> String {
     if release.is_named() {
         format!("windlass start cluster-update --to {}", release.version)
     } else {

@@ -27,14 +27,14 @@ pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards![
 /// Prepares the credentials for a hop: nothing where the cluster makes them itself or was prepared already; else what the commands
 /// can do is done, a person is asked for the rest, and the cluster is told.
 pub async fn prepare(ctx: &WorkflowContext, name: &str, release: &Release, spec: &CredentialsSpec) -> WorkflowResult<()> {
-    match agree(ctx, name, release, spec).await? {
+    match confirm(ctx, name, release, spec).await? {
         Some(version) => declare(ctx, name, version).await,
         None => Ok(()),
     }
 }
 
 /// The part that changes nothing on the cluster; gives the version that it is to be told afterwards.
-pub(crate) async fn agree(
+pub(crate) async fn confirm(
     ctx: &WorkflowContext,
     name: &str,
     release: &Release,
@@ -48,7 +48,7 @@ pub(crate) async fn agree(
     ctx.status(format!("{name}: preparing the cloud credentials"));
     let folders = spec.manifests_dir.as_deref().map(|dir| Folders::of(dir, name));
     let found = match &folders {
-        Some(folders) => look(ctx, release, spec, &state, folders).await?,
+        Some(folders) => inspect_files(ctx, release, spec, &state, folders).await?,
         None => CredentialFiles::default(),
     };
     if !found.nothing_to_do() {
@@ -87,7 +87,7 @@ fn prepared_for(state: &CredentialsState, release: &Release) -> String {
 }
 
 /// Does with commands what they may do, and compares what is there with what the release asks for.
-async fn look(
+async fn inspect_files(
     ctx: &WorkflowContext,
     release: &Release,
     spec: &CredentialsSpec,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// `45 s`, `20 min`, `2 h 30 min`, `3 d 4 h`; rounded up from the second unit on.
-pub(crate) fn in_words(length: Duration) -> String {
+pub(crate) fn format_duration(length: Duration) -> String {
     let seconds = length.as_secs();
     if seconds < 60 {
         return format!("{seconds} s");
@@ -26,7 +26,7 @@ mod tests {
 
     #[test]
     fn two_units_are_enough() {
-        let check = |seconds: u64, expect: &str| assert_eq!(in_words(Duration::from_secs(seconds)), expect);
+        let check = |seconds: u64, expect: &str| assert_eq!(format_duration(Duration::from_secs(seconds)), expect);
         check(0, "0 s");
         check(61, "2 min");
         check(3600, "1 h");

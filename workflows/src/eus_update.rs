@@ -11,7 +11,7 @@ use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::temporary_changes::HEALTH_CHECK_ACTIVITIES;
 use crate::terms::Terms;
-use crate::update::{Update, carry_out};
+use crate::update::{UpdateRun, execute};
 
 /// What is to be done, as the plan resolved it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -60,30 +60,30 @@ pub(crate) const EUS_UPDATE: Declaration = Declaration {
 
 /// Goes from one EUS release to the next.
 pub async fn eus_update(ctx: WorkflowContext, input: EusUpdate) -> WorkflowResult<EusReport> {
-    look_before(&ctx, &input).await?;
+    run_preflight(&ctx, &input).await?;
     let path = pin_releases(&ctx, &input).await?;
-    let update = Update {
+    let update = UpdateRun {
         new_channel: Some(&input.channel),
         channel: Some(&input.channel),
         from: &path.from,
         hops: &path.hops,
         terms: &input.terms,
-        again: format!("windlass start eus-update --to {}", input.target),
+        continue_command: format!("windlass start eus-update --to {}", input.target),
     };
-    let done = carry_out(&ctx, &update).await?;
+    let done = execute(&ctx, &update).await?;
     Ok(EusReport { from: path.from.clone(), through: done.through, pools: done.pools, evidence: done.evidence })
 }
 
 /// Looks at everything that would stop the update half way, before anything is changed.
-async fn look_before(ctx: &WorkflowContext, input: &EusUpdate) -> WorkflowResult<()> {
+async fn run_preflight(ctx: &WorkflowContext, input: &EusUpdate) -> WorkflowResult<()> {
     ctx.status("checking the cluster before anything is changed");
-    let mut look = input.terms.preflight(input.target, input.pause_days, ctx.now());
+    let mut preflight = input.terms.preflight(input.target, input.pause_days, ctx.now());
     if let Some(planned) = &input.planned
         && ctx.patched("preflight-of-releases")
     {
-        look.releases = planned.hops.iter().filter_map(|hop| hop.release.clone()).collect();
+        preflight.releases = planned.hops.iter().filter_map(|hop| hop.release.clone()).collect();
     }
-    let report = ctx.run(look).await?;
+    let report = ctx.run(preflight).await?;
     report.refuse_blocked().map_err(|error| WorkflowError::Failed(format!("preflight: {error}")))
 }
 
@@ -104,8 +104,8 @@ async fn pin_releases(ctx: &WorkflowContext, input: &EusUpdate) -> WorkflowResul
         (Some(planned), found) if is_unread(planned, &found) && ctx.patched("plan-without-graph") => Ok(planned.clone()),
         (Some(planned), Ok(path)) => Err(WorkflowError::Failed(format!(
             "the update path has changed since the plan: planned {}, now {}. Nothing was changed; plan again",
-            in_words(&planned.hops),
-            in_words(&path.hops)
+            describe_hops(&planned.hops),
+            describe_hops(&path.hops)
         ))),
         (Some(_), Err(error)) => Err(error),
     }
@@ -122,7 +122,7 @@ fn is_unread(planned: &UpdatePath, found: &WorkflowResult<UpdatePath>) -> bool {
     }
 }
 
-fn in_words(hops: &[Hop]) -> String {
+fn describe_hops(hops: &[Hop]) -> String {
     if hops.is_empty() {
         return "only the pools that are still paused".to_owned();
     }

@@ -10,3 +10,6 @@ pub(crate) const HEALTH_LIMIT: Duration = Duration::from_secs(3600);
 /// A wait whose time is over is looked at again a few times before a person is asked.
 pub(crate) const WAIT_RETRIES: RetryPolicy =
     RetryPolicy { initial: Duration::from_secs(5), factor: 2.0, longest: Duration::from_secs(300), attempts: 4 };
+
+/// A node that changes pools without a reboot is done within a minute, and a pool's nodes may take turns.
+pub(crate) const WAVE_MOVE_LIMIT: Duration = Duration::from_secs(2 * 3600);

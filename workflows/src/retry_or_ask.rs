@@ -5,7 +5,7 @@ use std::future::Future;
 use windlass_engine::{Gate, WorkflowContext, WorkflowError, WorkflowResult};
 
 /// How often a person is asked about the same step before the run gives up.
-const MOST_QUESTIONS: u32 = 20;
+const MAX_QUESTIONS: u32 = 20;
 
 /// Does a step, which is told how often it was tried before; if it fails permanently, opens the gate `retry-NAME` with the reason:
 /// approved, it is done again, rejected, the failure stands.
@@ -17,7 +17,7 @@ where
     loop {
         let outcome = step(asked).await;
         let error = match &outcome {
-            Err(WorkflowError::Activity { summary, error: why }) if asked < MOST_QUESTIONS => format!("{summary}: {why}"),
+            Err(WorkflowError::Activity { summary, error: why }) if asked < MAX_QUESTIONS => format!("{summary}: {why}"),
             Ok(_) | Err(_) => return outcome,
         };
         asked += 1;

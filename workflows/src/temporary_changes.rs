@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use windlass_activities::update::canary::{ReadWave, Wave};
+use windlass_activities::update::canary::{AwaitWaveDissolved, DeleteWavePool, ReadWave, UnlabelWave, Wave, WaveState};
 use windlass_activities::update::machine_health::{
     HealthCheckResumed, ListHealthChecks, PauseHealthCheck, ResumeHealthCheck, is_ours,
 };
 use windlass_activities::update::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck};
 use windlass_activities::update::pool::{ListPools, Pause, PausePool, PoolReturned, PoolState, ReturnPool};
-use windlass_cluster::{HealthCheckName, PoolName};
+use windlass_cluster::{HealthCheckName, NodeName, PoolName};
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
-use crate::canary::give_wave_back;
 use crate::declaration::{Activities, cards};
+use crate::limits::{WAIT_RETRIES, WAVE_MOVE_LIMIT};
 
 pub(crate) const HEALTH_CHECK_ACTIVITIES: &[Activities] = &[
     Activities::Always(cards![ListHealthChecks, PauseHealthCheck, ResumeHealthCheck]),
@@ -45,20 +45,20 @@ pub(crate) struct TemporaryChanges {
     /// What is not reverted on purpose, in words.
     kept: Vec<String>,
     /// How to continue once the run has ended with pools still paused.
-    again: String,
+    continue_hint: String,
 }
 
 impl TemporaryChanges {
     /// The changes of an update that this command continues; with windows, those have to be named once more.
     pub(crate) fn continued_by(command: &str, has_windows: bool) -> Self {
         let windows = if has_windows { ", with the same windows" } else { "" };
-        Self { again: format!("To continue with the pools that are still paused{windows}: {command}"), ..Self::default() }
+        Self { continue_hint: format!("To continue with the pools that are still paused{windows}: {command}"), ..Self::default() }
     }
 
     /// Pauses the health checks, then every pool with nodes that the control plane does not need; those come back, smallest
     /// first. The health checks of a single node are left alone: none of its machines could be replaced while it is away. A pool that an
     /// earlier run `left` paused is this run's from now on.
-    pub(crate) async fn hold_still(&mut self, ctx: &WorkflowContext, left: &[PoolName]) -> WorkflowResult<Vec<PoolState>> {
+    pub(crate) async fn pause_for_update(&mut self, ctx: &WorkflowContext, left: &[PoolName]) -> WorkflowResult<Vec<PoolState>> {
         ctx.status("pausing the other pools and the health checks");
         let pools = if ctx.patched("pools-before-health-checks") {
             let pools = ctx.run(ListPools {}).await?;
@@ -70,7 +70,7 @@ impl TemporaryChanges {
             self.pause_health_checks(ctx, Reboots::Rolling).await?;
             ctx.run(ListPools {}).await?
         };
-        let pools = to_hold(pools);
+        let pools = pools_to_pause(pools);
         for pool in &pools {
             let found_paused = pool.paused && !left.contains(&pool.name);
             ctx.hold(pool_key(&pool.name), pool_text(pool), &found_paused)?;
@@ -85,7 +85,7 @@ impl TemporaryChanges {
 
     /// Takes over the pools that an update left paused behind the control plane, whoever paused them; changes nothing on the cluster.
     pub(crate) fn take_over(&mut self, ctx: &WorkflowContext, pools: Vec<PoolState>) -> WorkflowResult<Vec<PoolState>> {
-        let mut behind = to_hold(pools);
+        let mut behind = pools_to_pause(pools);
         behind.retain(PoolState::waits_for_update);
         for pool in &behind {
             ctx.hold(pool_key(&pool.name), pool_text(pool), &false)?;
@@ -95,17 +95,17 @@ impl TemporaryChanges {
     }
 
     /// Pauses the health checks alone, for pools that roll out one after the other.
-    pub(crate) async fn hold_health_checks_of_rollout(&mut self, ctx: &WorkflowContext) -> WorkflowResult<()> {
+    pub(crate) async fn pause_health_checks_for_rollout(&mut self, ctx: &WorkflowContext) -> WorkflowResult<()> {
         self.pause_health_checks(ctx, Reboots::Rolling).await
     }
 
     /// Pauses the health checks alone, for nodes that all reboot at once.
-    pub(crate) async fn hold_health_checks(&mut self, ctx: &WorkflowContext) -> WorkflowResult<()> {
+    pub(crate) async fn pause_health_checks_for_reboot(&mut self, ctx: &WorkflowContext) -> WorkflowResult<()> {
         self.pause_health_checks(ctx, Reboots::AtOnce).await
     }
 
     /// The same for a procedure that somebody began: what a run of it that ended has left paused goes on when this one is done.
-    pub(crate) async fn take_health_checks(&mut self, ctx: &WorkflowContext) -> WorkflowResult<()> {
+    pub(crate) async fn adopt_health_checks(&mut self, ctx: &WorkflowContext) -> WorkflowResult<()> {
         for check in ctx.run(ListHealthChecks {}).await? {
             let is_left = check.paused.as_deref().is_some_and(is_ours);
             if check.paused.is_none() || is_left {
@@ -165,21 +165,21 @@ impl TemporaryChanges {
     }
 
     /// Notes that a pool was let go by its own step.
-    pub(crate) fn let_go(&mut self, ctx: &WorkflowContext, pool: &PoolName) {
+    pub(crate) fn mark_pool_released(&mut self, ctx: &WorkflowContext, pool: &PoolName) {
         if self.pools.remove(pool) {
             ctx.give_back(pool_key(pool));
         }
     }
 
     /// Notes the pool of a wave and the labels of its nodes, right before they are made.
-    pub(crate) fn hold_wave(&mut self, ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<()> {
+    pub(crate) fn record_wave(&mut self, ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<()> {
         ctx.hold(wave_key(&wave.pool), wave_text(wave), &None::<PoolName>)?;
         self.waves.insert(wave.pool.clone(), wave.clone());
         Ok(())
     }
 
     /// Notes that a wave was given back by its own step.
-    pub(crate) fn wave_given_back(&mut self, ctx: &WorkflowContext, pool: &PoolName) {
+    pub(crate) fn mark_wave_reverted(&mut self, ctx: &WorkflowContext, pool: &PoolName) {
         if self.waves.remove(pool).is_some() {
             ctx.give_back(wave_key(pool));
         }
@@ -215,7 +215,7 @@ impl TemporaryChanges {
     }
 
     /// Reverts what can be reverted without rebooting anything. The rest stays on record; what the record does not say is returned.
-    async fn give_back(&mut self, ctx: &WorkflowContext) -> WorkflowResult<Vec<String>> {
+    async fn revert(&mut self, ctx: &WorkflowContext) -> WorkflowResult<Vec<String>> {
         if self.keeps_pools {
             self.pools.clear();
         }
@@ -237,17 +237,17 @@ impl TemporaryChanges {
                 PoolReturned::Owed { .. } => behind = true,
             }
         }
-        notes.extend(self.give_waves_back(ctx).await?);
+        notes.extend(self.revert_waves(ctx).await?);
         self.resume_health_checks(ctx).await?;
-        if behind && !self.again.is_empty() {
-            notes.push(std::mem::take(&mut self.again));
+        if behind && !self.continue_hint.is_empty() {
+            notes.push(std::mem::take(&mut self.continue_hint));
         }
         Ok(notes)
     }
 
     /// Ends a run, however it went: reverts what can be reverted, and adds to the error what a person should know besides.
     pub(crate) async fn end<T>(mut self, ctx: &WorkflowContext, outcome: WorkflowResult<T>) -> WorkflowResult<T> {
-        let mut notes = self.give_back(ctx).await?;
+        let mut notes = self.revert(ctx).await?;
         notes.append(&mut self.kept);
         let notes = notes.join("\n");
         match outcome {
@@ -259,11 +259,11 @@ impl TemporaryChanges {
     }
 
     /// Comes after the pauses: nodes go back only into a pool that takes them.
-    async fn give_waves_back(&mut self, ctx: &WorkflowContext) -> WorkflowResult<Vec<String>> {
+    async fn revert_waves(&mut self, ctx: &WorkflowContext) -> WorkflowResult<Vec<String>> {
         let mut notes = Vec::new();
         for (pool, wave) in std::mem::take(&mut self.waves) {
             let state = ctx.run(ReadWave { wave: wave.clone() }).await?;
-            match give_wave_back(ctx, state).await {
+            match revert_wave(ctx, state).await {
                 Ok(None) => ctx.give_back(wave_key(&pool)),
                 Ok(Some(why)) => notes.push(format!("The nodes of wave {} stay in pool {pool}: {why}.", wave.name)),
                 // The rest is reverted all the same.
@@ -277,9 +277,28 @@ impl TemporaryChanges {
     }
 }
 
+/// Gives a wave back in the one safe order: label off, nodes back, pool deleted. Says what is owed if that would reboot nodes.
+pub(crate) async fn revert_wave(ctx: &WorkflowContext, state: WaveState) -> WorkflowResult<Option<String>> {
+    let (uid, wave) = match state {
+        WaveState::Gone => return Ok(None),
+        WaveState::Owed { why } => return Ok(Some(why)),
+        WaveState::Movable { uid, wave } => (uid, wave),
+    };
+    ctx.run(UnlabelWave { wave: wave.clone() }).await?;
+    if let Some(uid) = uid {
+        let back = ctx.run(AwaitWaveDissolved { wave: wave.clone() }).timeout(WAVE_MOVE_LIMIT).retry(WAIT_RETRIES).await?;
+        ctx.run(DeleteWavePool { pool: wave.pool.clone(), uid }).await?;
+        if !back.rebooted.is_empty() {
+            let nodes: Vec<&str> = back.rebooted.iter().map(NodeName::as_str).collect();
+            ctx.status(format!("canary wave {}: {} rebooted unexpectedly while moving back", wave.name, nodes.join(", ")));
+        }
+    }
+    Ok(None)
+}
+
 /// The pools that an update holds still, in the order in which they are let go: smallest first, so that a bad release is found
 /// where it hurts least.
-pub(crate) fn to_hold(mut pools: Vec<PoolState>) -> Vec<PoolState> {
+pub(crate) fn pools_to_pause(mut pools: Vec<PoolState>) -> Vec<PoolState> {
     pools.retain(|pool| pool.name.as_str() != MASTER && !pool.required && pool.nodes > 0);
     pools.sort_by(|a, b| (a.nodes, &a.name).cmp(&(b.nodes, &b.name)));
     pools
@@ -372,7 +391,7 @@ mod tests {
             pool("infra", 3, false),
             pool("empty", 0, false),
         ];
-        let changes: Vec<PoolName> = to_hold(pools).into_iter().map(|pool| pool.name).collect();
+        let changes: Vec<PoolName> = pools_to_pause(pools).into_iter().map(|pool| pool.name).collect();
         assert_eq!(changes, ["infra".into(), "worker".into()]);
     }
 }

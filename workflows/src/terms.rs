@@ -101,15 +101,15 @@ mod tests {
         .unwrap();
         // Noon of 24 December 2026, and of the day before.
         let (noon, day_before) = (1_798_113_600, 1_798_027_200);
-        let look = |terms: &Terms, seconds: i64| {
+        let check = |terms: &Terms, seconds: i64| {
             terms.preflight("4.18".parse().unwrap(), 14, Timestamp::from_micros(seconds * 1_000_000))
         };
-        let before = look(&terms, day_before);
+        let before = check(&terms, day_before);
         assert_eq!(before.prometheus.as_ref(), terms.probes.prometheus.as_ref());
         assert!(before.prometheus.is_some() && before.longest_step.is_some());
         assert_eq!((before.window_seconds, before.blackout.as_deref()), (Some(28800), None));
-        assert_eq!(look(&terms, noon).blackout.as_deref(), Some("2026-12-24 (shops)"));
-        let plain = look(&Terms::default(), noon);
+        assert_eq!(check(&terms, noon).blackout.as_deref(), Some("2026-12-24 (shops)"));
+        let plain = check(&Terms::default(), noon);
         assert_eq!(plain, Preflight::new("4.18".parse().unwrap(), 14));
     }
 }

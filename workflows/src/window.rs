@@ -49,8 +49,8 @@ pub(crate) async fn in_window(
         // A machine that wakes after the window looks for the next one.
         match ctx.race(ctx.sleep_until(found.begin_at).because(window), ctx.signal::<Override>(WINDOW_SIGNAL)).await {
             Either::First(slept) => slept?,
-            Either::Second(told) => {
-                if told?.step == what {
+            Either::Second(signal) => {
+                if signal?.step == what {
                     return Ok(None);
                 }
             }

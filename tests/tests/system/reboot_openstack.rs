@@ -297,7 +297,7 @@ fn a_plan_shows_the_request_to_each_server() {
         let draft = draft(&bench.cluster, stage.clock(), "sdn-to-ovn", &input, &Estimates::default()).await;
         let registry = windlass_workflows::register(Registry::new(), &bench.cluster);
         let mut shown = Vec::new();
-        for deed in draft.expect("the run can be foreseen").foresight.deeds {
+        for deed in draft.expect("the run can be foreseen").dry_run.deeds {
             if let Deed::Activity { asked, .. } = deed.what
                 && asked.activity == "reboot-server"
             {

@@ -12,7 +12,7 @@ use windlass_engine::{Approval, WorkflowContext, WorkflowResult};
 
 use super::report::router_stays;
 use crate::limits::WAIT_RETRIES;
-use crate::network_migration::Exchange;
+use crate::network_migration::MigrationRun;
 use crate::retry_or_ask::retry_or_ask;
 
 /// A load balancer takes a minute or two to go; one that waits for another change takes longer.
@@ -37,12 +37,8 @@ pub(super) struct CleanUp<'a> {
 
 impl CleanUp<'_> {
     /// Deletes everything, and says why the router stays, if it does.
-    pub(super) async fn carry_out(
-        &self,
-        exchange: &mut Exchange<'_>,
-        namespace: Option<String>,
-    ) -> WorkflowResult<Option<String>> {
-        self.services(exchange, namespace).await?;
+    pub(super) async fn execute(&self, run: &mut MigrationRun<'_>, namespace: Option<String>) -> WorkflowResult<Option<String>> {
+        self.services(run, namespace).await?;
         self.pods().await?;
         for net in &self.inventory.networks {
             self.network(net).await?;
@@ -54,18 +50,18 @@ impl CleanUp<'_> {
         let swept =
             retry_or_ask(self.ctx, "sweep", |_| self.ctx.run(sweep.clone()).timeout(NETWORK_LIMIT).retry(WAIT_RETRIES)).await?;
         self.strip(Finalized::Networks).await?;
-        exchange.evidence.push(swept.evidence);
+        run.evidence.push(swept.evidence);
         self.router().await
     }
 
     /// Services, their load balancers, the namespace of Kuryr's pods, and the network that services have their addresses in.
-    async fn services(&self, exchange: &Exchange<'_>, namespace: Option<String>) -> WorkflowResult<()> {
+    async fn services(&self, run: &MigrationRun<'_>, namespace: Option<String>) -> WorkflowResult<()> {
         self.ctx.status("deleting Kuryr's load balancers and service network");
         self.strip(Finalized::Services).await?;
         retry_or_ask(self.ctx, "gateway-service", |_| self.ctx.run(DeleteGatewayService {})).await?;
         self.all(CloudKind::LoadBalancer, &self.inventory.balancers).await?;
         self.strip(Finalized::LoadBalancers).await?;
-        exchange.delete_namespace(namespace).await?;
+        run.delete_namespace(namespace).await?;
         match &self.inventory.services {
             Some(net) => self.network(net).await,
             None => Ok(()),

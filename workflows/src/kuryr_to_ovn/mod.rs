@@ -21,7 +21,7 @@ use windlass_engine::{Gate, WorkflowContext, WorkflowResult};
 
 use crate::declaration::{Activities, Declaration, RoleScope, cards};
 use crate::limits::WAIT_RETRIES;
-use crate::network_migration::{CaughtUp, Exchange, NetworkMigrated, NetworkMigration};
+use crate::network_migration::{AdoptionOutcome, MigrationRun, NetworkMigrated, NetworkMigration};
 use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::{HEALTH_CHECK_ACTIVITIES, TemporaryChanges};
 
@@ -43,7 +43,7 @@ const ACTIVITIES: &[Activities] = &[Activities::Always(cards![
 const CAPTURE_LIMIT: Duration = Duration::from_secs(30 * 60);
 
 /// Under which key Kuryr's objects in the cloud are listed as owed.
-pub(crate) const OWED: &str = "kuryr-clean-up";
+pub(crate) const UNFINISHED_KEY: &str = "kuryr-clean-up";
 
 /// The gate before anything of Kuryr's is deleted.
 const CLEAN_UP_GATE: &str = "clean-up-kuryr";
@@ -82,17 +82,17 @@ pub(crate) const KURYR_TO_OVN: Declaration = Declaration {
 /// Migrates a cluster from Kuryr to OVN-Kubernetes.
 pub async fn kuryr_to_ovn(ctx: WorkflowContext, input: KuryrMigration) -> WorkflowResult<KuryrMigrated> {
     let mut changes = TemporaryChanges::default();
-    let exchange = Exchange::new(&ctx, &input.migration, NetworkPlugin::Kuryr, NetworkPlugin::OvnKubernetes);
-    let mut exchange = exchange.on_cloud(&input.cloud);
-    let done = carry_out(&ctx, &mut exchange, &input, &mut changes).await;
+    let run = MigrationRun::new(&ctx, &input.migration, NetworkPlugin::Kuryr, NetworkPlugin::OvnKubernetes);
+    let mut run = run.on_cloud(&input.cloud);
+    let done = execute(&ctx, &mut run, &input, &mut changes).await;
     let mut follow_up = Vec::new();
-    let migrated = exchange.end(changes, done.map(|lines| follow_up = lines)).await?;
+    let migrated = run.end(changes, done.map(|lines| follow_up = lines)).await?;
     Ok(KuryrMigrated { migrated, follow_up })
 }
 
-async fn carry_out(
+async fn execute(
     ctx: &WorkflowContext,
-    exchange: &mut Exchange<'_>,
+    run: &mut MigrationRun<'_>,
     input: &KuryrMigration,
     changes: &mut TemporaryChanges,
 ) -> WorkflowResult<Vec<String>> {
@@ -100,30 +100,30 @@ async fn carry_out(
     // Before anything is changed: the objects that name all of this in the cluster are deleted in the end.
     let (before, namespace) = if input.migration.adopt {
         let before = capture(ctx, cloud, "before").await?;
-        match exchange.catch_up(changes).await? {
-            CaughtUp::Over(namespace) => (before, namespace),
-            CaughtUp::Done => (before, None),
+        match run.catch_up(changes).await? {
+            AdoptionOutcome::Over(namespace) => (before, namespace),
+            AdoptionOutcome::Done => (before, None),
         }
     } else {
-        let report = exchange.look().await?;
+        let report = run.preflight().await?;
         let before = capture(ctx, cloud, "before").await?;
-        exchange.change_over(&report, changes).await?;
+        run.cut_over(&report, changes).await?;
         (before, report.old_namespace)
     };
-    ctx.hold(OWED, owed(cloud), &before.cluster)?;
-    exchange.end_migration().await?;
+    ctx.hold(UNFINISHED_KEY, unfinished_text(cloud), &before.cluster)?;
+    run.end_migration().await?;
     // Pods and services came and went since.
     let inventory = before.and(capture(ctx, cloud, "after").await?);
     let approval = ctx.gate(Gate::new(CLEAN_UP_GATE, report::question(cloud, &inventory))).await?;
     let clean_up = CleanUp { ctx, cloud, inventory: &inventory, approval: &approval };
-    let router = clean_up.carry_out(exchange, namespace).await?;
-    ctx.give_back(OWED);
+    let router = clean_up.execute(run, namespace).await?;
+    ctx.give_back(UNFINISHED_KEY);
     let mut follow_up = Vec::new();
     if ctx.patched("kuryr-remains-reported") {
         follow_up = report::follow_up(cloud, &remains(ctx, cloud, &inventory).await?);
     }
     follow_up.extend(router.into_iter().chain(report::left_alone(&inventory)));
-    exchange.healthy("at-the-end").await?;
+    run.healthy("at-the-end").await?;
     Ok(follow_up)
 }
 
@@ -144,6 +144,6 @@ async fn capture(ctx: &WorkflowContext, cloud: &str, when: &str) -> WorkflowResu
     retry_or_ask(ctx, &format!("capture-{when}"), |_| ctx.run(capture.clone()).timeout(CAPTURE_LIMIT).retry(WAIT_RETRIES)).await
 }
 
-fn owed(cloud: &str) -> String {
+fn unfinished_text(cloud: &str) -> String {
     format!("what Kuryr created in cloud {cloud} is still there, but no longer needed. To continue deleting it: windlass resume")
 }

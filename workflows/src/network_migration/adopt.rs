@@ -3,37 +3,37 @@
 use windlass_activities::network::infer::{InferStep, Inferred, Step};
 use windlass_engine::{Gate, WorkflowError, WorkflowResult};
 
-use super::Exchange;
+use super::MigrationRun;
 use crate::temporary_changes::TemporaryChanges;
 
 /// The gate before anything is taken over.
 pub(super) const ADOPT_GATE: &str = "adopt";
 
 /// A cluster that goes on changing while a person is asked is no cluster to take over.
-const MOST_LOOKS: u32 = 5;
+const MAX_CHECKS: u32 = 5;
 
 /// Where a migration stands that was taken over, once the cluster is well.
-pub(crate) enum CaughtUp {
+pub(crate) enum AdoptionOutcome {
     /// The nodes run the new plugin, and the old one's namespace is to go, if there is one.
     Over(Option<String>),
     /// Nothing of the old plugin is left in the cluster.
     Done,
 }
 
-impl Exchange<'_> {
+impl MigrationRun<'_> {
     /// Goes on from where the migration stands.
     pub(super) async fn take_over(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
         match self.catch_up(changes).await? {
-            CaughtUp::Done => self.healthy("at-the-end").await,
-            CaughtUp::Over(old_namespace) => self.clean_up(old_namespace).await,
+            AdoptionOutcome::Done => self.healthy("at-the-end").await,
+            AdoptionOutcome::Over(old_namespace) => self.clean_up(old_namespace).await,
         }
     }
 
     /// Goes on from where the migration stands, to a cluster that is well on the new plugin.
-    pub(crate) async fn catch_up(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<CaughtUp> {
-        let found = self.agree_on_step().await?;
+    pub(crate) async fn catch_up(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<AdoptionOutcome> {
+        let found = self.confirm_step().await?;
         self.evidence.extend(found.evidence.iter().map(|line| format!("found: {line}")));
-        let Some(step) = found.step.filter(|step| *step != Step::Done) else { return Ok(CaughtUp::Done) };
+        let Some(step) = found.step.filter(|step| *step != Step::Done) else { return Ok(AdoptionOutcome::Done) };
         let report = if step <= Step::Prepared { Some(self.check().await?) } else { None };
         if report.is_some() {
             self.ask_for_etcd_backup().await?;
@@ -42,18 +42,18 @@ impl Exchange<'_> {
         if let Some(report) = &report {
             self.delete_host_policies(report).await?;
         }
-        changes.take_health_checks(self.ctx).await?;
-        self.owe()?;
-        if self.is_way_back() {
-            self.continue_back(&found, changes).await?;
+        changes.adopt_health_checks(self.ctx).await?;
+        self.record_unfinished()?;
+        if self.is_rollback() {
+            self.continue_rollback(&found, changes).await?;
         } else if step <= Step::Prepared {
             self.pools_prepared(&found, "adopted").await?;
-            self.proven().await?;
+            self.verify_prepared().await?;
             let boots = self.switch().await?;
             self.reboot(&boots).await?;
         } else if step == Step::Switched {
             self.check_logins().await?;
-            let boots = self.tell_all(found.left).await?;
+            let boots = self.request_reboots(found.left).await?;
             self.reboot(&boots).await?;
         } else {
             self.healthy("after-reboots").await?;
@@ -62,18 +62,18 @@ impl Exchange<'_> {
         if let Some(report) = &report {
             self.compare_egress(report, &copy).await?;
         }
-        Ok(CaughtUp::Over(found.old_namespace))
+        Ok(AdoptionOutcome::Over(found.old_namespace))
     }
 
     /// Shows what was found until a person agrees to what still holds then.
-    async fn agree_on_step(&self) -> WorkflowResult<Inferred> {
-        let look = InferStep { from: self.from, to: self.to };
+    async fn confirm_step(&self) -> WorkflowResult<Inferred> {
+        let check = InferStep { from: self.from, to: self.to };
         self.ctx.status("checking how far the migration has come");
-        let mut found = refuse(self.ctx.run(look.clone()).await?)?;
-        for _ in 0..MOST_LOOKS {
+        let mut found = refuse(self.ctx.run(check.clone()).await?)?;
+        for _ in 0..MAX_CHECKS {
             self.ctx.gate(Gate::new(ADOPT_GATE, question(&found))).await?;
             // A person may have taken days, and whoever began may have gone on.
-            let now = refuse(self.ctx.run(look.clone()).await?)?;
+            let now = refuse(self.ctx.run(check.clone()).await?)?;
             if found.covers(&now) {
                 return Ok(now);
             }

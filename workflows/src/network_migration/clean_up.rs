@@ -6,14 +6,14 @@ use windlass_activities::network::operator::EndMigration;
 use windlass_activities::network::remove::{AwaitNamespaceGone, ClearPluginSettings, DeleteNamespace, NamespaceDeleted};
 use windlass_engine::WorkflowResult;
 
-use super::{Exchange, OWED};
+use super::{MigrationRun, UNFINISHED_KEY};
 use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
 
 /// A namespace of a plugin has some hundred objects.
 const NAMESPACE_LIMIT: Duration = Duration::from_secs(30 * 60);
 
-impl Exchange<'_> {
+impl MigrationRun<'_> {
     /// Takes away what only the old plugin needed, once the cluster is well on the new one.
     pub(super) async fn clean_up(&mut self, old_namespace: Option<String>) -> WorkflowResult<()> {
         self.end_migration().await?;
@@ -28,7 +28,7 @@ impl Exchange<'_> {
         let end = EndMigration { applied: self.to };
         retry_or_ask(ctx, "end", |_| ctx.run(end.clone())).await?;
         self.applied(self.to, None, "ended").await?;
-        ctx.give_back(OWED);
+        ctx.give_back(UNFINISHED_KEY);
         self.clear_settings().await
     }
 

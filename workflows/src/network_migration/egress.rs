@@ -4,7 +4,7 @@ use windlass_activities::network::check::MigrationReport;
 use windlass_activities::network::egress::{AwaitEgress, Egress};
 use windlass_engine::{Gate, WorkflowResult};
 
-use super::Exchange;
+use super::MigrationRun;
 use super::waits::OPERATOR_LIMIT;
 use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
@@ -15,13 +15,13 @@ const EGRESS_MINUTES: u32 = 10;
 /// The gate before the migration is ended although something was lost.
 const EGRESS_GATE: &str = "egress-differs";
 
-impl Exchange<'_> {
+impl MigrationRun<'_> {
     /// Asks a person if not all came over: with the end of the migration the network operator deletes what the old plugin has of it.
     pub(super) async fn compare_egress(&mut self, report: &MigrationReport, copy: &str) -> WorkflowResult<()> {
         // Reports of older builds do not have it.
         let Some(expected) = report.egress.as_ref().filter(|egress| !egress.is_empty()) else { return Ok(()) };
         self.ctx.status("checking that egress IPs, egress firewalls and multicast were migrated");
-        let mut astray = self.egress_astray(expected, EGRESS_MINUTES).await?;
+        let mut astray = self.egress_differences(expected, EGRESS_MINUTES).await?;
         if !astray.is_empty() {
             let deletes = if self.input.live { "has deleted" } else { "then deletes" };
             let question = format!(
@@ -33,7 +33,7 @@ impl Exchange<'_> {
                 self.from
             );
             self.ctx.gate(Gate::new(EGRESS_GATE, question)).await?;
-            astray = self.egress_astray(expected, 0).await?;
+            astray = self.egress_differences(expected, 0).await?;
         }
         self.evidence.push(match astray.as_slice() {
             [] => format!("migrated: {}", expected.in_words()),
@@ -42,7 +42,7 @@ impl Exchange<'_> {
         Ok(())
     }
 
-    async fn egress_astray(&self, expected: &Egress, minutes: u32) -> WorkflowResult<Vec<String>> {
+    async fn egress_differences(&self, expected: &Egress, minutes: u32) -> WorkflowResult<Vec<String>> {
         let wait = AwaitEgress { plugin: self.to, expected: expected.clone(), minutes };
         let step = |_| self.ctx.run(wait.clone()).timeout(OPERATOR_LIMIT).retry(WAIT_RETRIES);
         retry_or_ask(self.ctx, "egress", step).await.map(|seen| seen.astray)

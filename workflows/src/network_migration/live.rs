@@ -7,7 +7,7 @@ use windlass_engine::{Gate, WorkflowError, WorkflowResult};
 
 use super::adopt::ADOPT_GATE;
 use super::waits::{OPERATOR_LIMIT, rollout_limit};
-use super::{Exchange, OWED, Outage};
+use super::{MigrationRun, OutageState, UNFINISHED_KEY};
 use crate::declaration::{Activities, cards};
 use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
@@ -19,7 +19,7 @@ pub(super) const ACTIVITIES: &[Activities] =
 /// The gate before the network operator takes over.
 const START_GATE: &str = "start-live-migration";
 
-impl Exchange<'_> {
+impl MigrationRun<'_> {
     pub(super) async fn go_live(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
         let ctx = self.ctx;
         let (report, copy) = if self.input.adopt { self.adopt_live(changes).await? } else { self.start_live(changes).await? };
@@ -32,14 +32,14 @@ impl Exchange<'_> {
             let name = format!("phase-{}", phase.number());
             retry_or_ask(ctx, &name, |_| ctx.run(wait.clone()).timeout(limit).retry(WAIT_RETRIES)).await?;
         }
-        self.outage = Outage::None;
+        self.outage = OutageState::None;
         self.evidence.push("the network operator has finished the live migration".to_owned());
         self.arrived().await?;
         changes.resume_health_checks(ctx).await?;
         self.compare_egress(&report, &copy).await?;
         ctx.status(format!("removing what is left of {}", self.from));
         retry_or_ask(ctx, "end", |_| ctx.run(EndLiveMigration { to: self.to })).await?;
-        ctx.give_back(OWED);
+        ctx.give_back(UNFINISHED_KEY);
         self.clear_settings().await?;
         self.delete_namespace(report.old_namespace).await?;
         self.healthy("at-the-end").await
@@ -48,7 +48,7 @@ impl Exchange<'_> {
     /// Returns what was found before, and where its copy is.
     async fn start_live(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<(MigrationReport, String)> {
         let ctx = self.ctx;
-        let report = self.look().await?;
+        let report = self.preflight().await?;
         self.ask_for_etcd_backup().await?;
         self.end_leftover(&report, changes).await?;
         self.delete_host_policies(&report).await?;
@@ -57,18 +57,18 @@ impl Exchange<'_> {
         // Days may have passed, and the operator deletes the old plugin's objects without asking.
         let report = self.check().await?;
         let copy = self.back_up(Some(&report)).await?;
-        changes.hold_health_checks(ctx).await?;
+        changes.pause_health_checks_for_reboot(ctx).await?;
         ctx.status(format!("starting the live migration to {}", self.to));
         if !self.input.settings.is_default() {
             ctx.run(ConfigurePlugin { plugin: self.to, settings: self.input.settings.clone() }).await?;
         }
-        self.owe()?;
+        self.record_unfinished()?;
         let started = ctx.run(StartLiveMigration { from: self.from, to: self.to }).approved(&approval).await;
         // What was cancelled on its way may have arrived.
         if matches!(started, Err(WorkflowError::Activity { .. })) {
-            ctx.give_back(OWED);
+            ctx.give_back(UNFINISHED_KEY);
         } else {
-            self.outage = Outage::Rolling;
+            self.outage = OutageState::Rolling;
         }
         started.map(|_| (report, copy))
     }
@@ -84,9 +84,9 @@ impl Exchange<'_> {
             self.from.namespace()
         );
         self.ctx.gate(Gate::new(ADOPT_GATE, question)).await?;
-        self.outage = Outage::Rolling;
-        changes.take_health_checks(self.ctx).await?;
-        self.owe()?;
+        self.outage = OutageState::Rolling;
+        changes.adopt_health_checks(self.ctx).await?;
+        self.record_unfinished()?;
         Ok((report, copy))
     }
 

@@ -2,16 +2,16 @@
 //! done otherwise, and why, is in docs/sdn-to-ovn.md.
 
 mod adopt;
+mod checks;
 mod clean_up;
 mod egress;
 mod live;
-mod look;
 mod prepare;
 mod reboot;
+mod rollback;
 mod stranded;
 mod switch;
 mod waits;
-mod way_back;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::network::NetworkPlugin;
@@ -39,7 +39,7 @@ use windlass_engine::{WorkflowContext, WorkflowResult};
 use crate::declaration::{Activities, Declaration, Purpose, RoleScope, cards};
 use crate::temporary_changes::{HEALTH_CHECK_ACTIVITIES, TemporaryChanges};
 
-pub(crate) use adopt::CaughtUp;
+pub(crate) use adopt::AdoptionOutcome;
 
 /// What every migration and its plan run.
 pub(crate) const ACTIVITIES: &[Activities] = &[
@@ -77,7 +77,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
 ];
 
 /// Under which key the unfinished migration is listed as owed.
-pub(crate) const OWED: &str = "network-migration";
+pub(crate) const UNFINISHED_KEY: &str = "network-migration";
 
 /// What is to be done, whichever way.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -141,7 +141,7 @@ pub(crate) const OVN_TO_SDN: Declaration = Declaration {
     name: "ovn-to-sdn",
     revision: 1,
     summary: "migrate the network back from OVN-Kubernetes to OpenShift SDN",
-    activities: &[ACTIVITIES, HEALTH_CHECK_ACTIVITIES, live::ACTIVITIES, way_back::ACTIVITIES],
+    activities: &[ACTIVITIES, HEALTH_CHECK_ACTIVITIES, live::ACTIVITIES, rollback::ACTIVITIES],
     scope: RoleScope::Migration { from: NetworkPlugin::OvnKubernetes, to: NetworkPlugin::OpenShiftSdn },
     register: |declaration, registry| declaration.bind(registry, ovn_to_sdn),
 };
@@ -159,19 +159,19 @@ async fn migrate(
     to: NetworkPlugin,
 ) -> WorkflowResult<NetworkMigrated> {
     let mut changes = TemporaryChanges::default();
-    let mut exchange = Exchange::new(&ctx, &input, from, to);
+    let mut run = MigrationRun::new(&ctx, &input, from, to);
     let done = if input.live {
-        Box::pin(exchange.go_live(&mut changes)).await
+        Box::pin(run.go_live(&mut changes)).await
     } else if input.adopt {
-        exchange.take_over(&mut changes).await
+        run.take_over(&mut changes).await
     } else {
-        exchange.carry_out(&mut changes).await
+        run.execute(&mut changes).await
     };
-    exchange.end(changes, done).await
+    run.end(changes, done).await
 }
 
 /// A migration that is under way.
-pub(crate) struct Exchange<'a> {
+pub(crate) struct MigrationRun<'a> {
     ctx: &'a WorkflowContext,
     input: &'a NetworkMigration,
     from: NetworkPlugin,
@@ -181,30 +181,30 @@ pub(crate) struct Exchange<'a> {
     pub(crate) evidence: Vec<String>,
     /// How many nodes the cluster had when it was checked.
     nodes: u32,
-    outage: Outage,
+    outage: OutageState,
     /// Whether the first change was made, or may be.
     is_open: bool,
 }
 
 /// Whether nodes are to boot without a network, or without having been drained.
-enum Outage {
+enum OutageState {
     /// The plugin is not switched, or every node is back.
     None,
     /// The plugin is switched, and not every node was told to reboot.
     Switched,
     /// These will reboot by themselves, whatever becomes of the run.
-    Told(Vec<Boot>),
+    RebootsRequested(Vec<Boot>),
     /// The network operator reboots them in turn, whatever becomes of the run.
     Rolling,
 }
 
-impl<'a> Exchange<'a> {
+impl<'a> MigrationRun<'a> {
     pub(crate) fn new(ctx: &'a WorkflowContext, input: &'a NetworkMigration, from: NetworkPlugin, to: NetworkPlugin) -> Self {
         let cloud = match &input.reboot_by {
             RebootWay::OpenStack { cloud } => Some(cloud.clone()),
             RebootWay::Daemon | RebootWay::Ssh { .. } => None,
         };
-        Self { ctx, input, from, to, cloud, evidence: Vec::new(), nodes: 0, outage: Outage::None, is_open: false }
+        Self { ctx, input, from, to, cloud, evidence: Vec::new(), nodes: 0, outage: OutageState::None, is_open: false }
     }
 
     /// On a cloud that is known, unless another one reboots the hosts.
@@ -212,20 +212,20 @@ impl<'a> Exchange<'a> {
         Self { cloud: self.cloud.or_else(|| Some(cloud.to_owned())), ..self }
     }
 
-    async fn carry_out(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
-        let report = self.look().await?;
-        self.change_over(&report, changes).await?;
+    async fn execute(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
+        let report = self.preflight().await?;
+        self.cut_over(&report, changes).await?;
         self.clean_up(report.old_namespace).await
     }
 
     /// From the first copy to a cluster that is well on the new plugin.
-    pub(crate) async fn change_over(&mut self, report: &MigrationReport, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
+    pub(crate) async fn cut_over(&mut self, report: &MigrationReport, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
         self.ask_for_etcd_backup().await?;
         let copy = self.back_up(Some(report)).await?;
         self.end_leftover(report, changes).await?;
         self.delete_host_policies(report).await?;
-        if self.is_way_back() {
-            self.go_back(changes).await?;
+        if self.is_rollback() {
+            self.roll_back(changes).await?;
         } else {
             self.prepare(changes).await?;
             let boots = self.switch().await?;

@@ -7,7 +7,7 @@ use windlass_activities::network::operator::PrepareMigration;
 use windlass_activities::network::prepared::CheckPrepared;
 use windlass_engine::{Gate, WorkflowResult};
 
-use super::{Exchange, OWED};
+use super::{MigrationRun, UNFINISHED_KEY};
 use crate::limits::HEALTH_LIMIT;
 use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::TemporaryChanges;
@@ -20,7 +20,7 @@ pub(super) const FIRST_NODE_P90: Duration = Duration::from_secs(30 * 60);
 /// The gate before nodes are prepared.
 pub(super) const PREPARE_GATE: &str = "prepare-nodes";
 
-impl Exchange<'_> {
+impl MigrationRun<'_> {
     /// Has every node drained, prepared and rebooted, a pool's at a time, and proves it.
     pub(super) async fn prepare(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
         let ctx = self.ctx;
@@ -37,15 +37,15 @@ impl Exchange<'_> {
         ctx.gate(Gate::new(PREPARE_GATE, question)).await?;
         self.first_window().await?;
         // A health check would replace nodes that are long in booting.
-        changes.hold_health_checks(ctx).await?;
-        self.owe()?;
+        changes.pause_health_checks_for_reboot(ctx).await?;
+        self.record_unfinished()?;
         ctx.status(format!("preparing all nodes for {}", self.to));
         // Right before the change, because a person may have taken days to agree: a green that is older is no proof.
         let pools = self.pools().await?;
-        ctx.run(self.wish()).await?;
+        ctx.run(self.prepare_request()).await?;
         self.applied(self.from, Some(self.to), "accepted").await?;
         self.pools_rolled_out(&pools, "prepared").await?;
-        self.proven().await
+        self.verify_prepared().await
     }
 
     /// Waits for the window in which the first change may be made, with the cluster healthy when it opens. A migration that was started by
@@ -61,7 +61,7 @@ impl Exchange<'_> {
     }
 
     /// Proves that every node is prepared, and that the cluster is well.
-    pub(super) async fn proven(&self) -> WorkflowResult<()> {
+    pub(super) async fn verify_prepared(&self) -> WorkflowResult<()> {
         self.prepared("prepared").await?;
         self.healthy("before-switch").await
     }
@@ -76,9 +76,9 @@ impl Exchange<'_> {
     pub(super) async fn prepared(&self, name: &str) -> WorkflowResult<()> {
         let step = |asked| async move {
             if asked > 0 {
-                self.ctx.run(self.wish()).await?;
-                let look = InferStep { from: self.from, to: self.to };
-                self.pools_prepared(&self.ctx.run(look).await?, &format!("{name}-{asked}")).await?;
+                self.ctx.run(self.prepare_request()).await?;
+                let check = InferStep { from: self.from, to: self.to };
+                self.pools_prepared(&self.ctx.run(check).await?, &format!("{name}-{asked}")).await?;
             }
             self.ctx.run(CheckPrepared { to: self.to }).timeout(HEALTH_LIMIT).await
         };
@@ -92,14 +92,14 @@ impl Exchange<'_> {
         self.pools_settled(&found.rendered, &format!("settled-{name}")).await
     }
 
-    pub(super) fn wish(&self) -> PrepareMigration {
+    pub(super) fn prepare_request(&self) -> PrepareMigration {
         PrepareMigration { to: self.to, features: self.input.features, settings: self.input.settings.clone() }
     }
 
     /// Notes that the migration is under way until it is ended.
-    pub(super) fn owe(&self) -> WorkflowResult<()> {
+    pub(super) fn record_unfinished(&self) -> WorkflowResult<()> {
         let text = format!("the migration of the network to {} is not finished. To continue: {}", self.to, self.adopt_command());
-        self.ctx.hold(OWED, text, &self.from)
+        self.ctx.hold(UNFINISHED_KEY, text, &self.from)
     }
 
     /// What continues the migration once this run has ended.

@@ -7,7 +7,7 @@ use windlass_activities::network::reboot::{
 };
 use windlass_engine::{RetryPolicy, Timestamp, WorkflowResult};
 
-use super::{Exchange, Outage};
+use super::{MigrationRun, OutageState};
 use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::TemporaryChanges;
@@ -27,7 +27,7 @@ const LEAD_A_NODE: Duration = Duration::from_secs(3);
 const CONTROL_PLANE_AFTER: Duration = Duration::from_secs(180);
 
 /// Each host waits for its turn: hundreds are told within minutes.
-const TELLING_LIMIT: Duration = Duration::from_secs(10 * 60);
+const REBOOT_REQUEST_LIMIT: Duration = Duration::from_secs(10 * 60);
 
 /// Servers that are told to reboot at a time; the whole control plane, wherever it is not larger than etcd should be.
 const SERVERS_AT_A_TIME: usize = 8;
@@ -38,7 +38,7 @@ const SERVERS_LIMIT: Duration = Duration::from_secs(15 * 60);
 /// All nodes reboot at once.
 const REBOOTS_LIMIT: Duration = Duration::from_secs(3 * 3600);
 
-impl Exchange<'_> {
+impl MigrationRun<'_> {
     /// Tells hosts when to reboot, the control plane after the others. All are told side by side: one that can't be holds nobody up.
     pub(super) async fn arm_all(&self, boots: &Boots, way: &HostAccess) -> WorkflowResult<()> {
         let count = u32::try_from(boots.workers.len() + boots.control_plane.len()).unwrap_or(u32::MAX);
@@ -46,11 +46,11 @@ impl Exchange<'_> {
         let workers = boots.workers.iter().map(|boot| (boot, at));
         let control_plane = boots.control_plane.iter().map(|boot| (boot, at.plus(CONTROL_PLANE_AFTER)));
         let in_turn: Vec<_> = workers.chain(control_plane).enumerate().collect();
-        let told = in_turn.iter().map(|(place, (boot, at))| self.arm(boot, at.plus(self.intervals(*place)), way));
+        let reboots = in_turn.iter().map(|(place, (boot, at))| self.arm(boot, at.plus(self.intervals(*place)), way));
         if self.ctx.patched("hosts-told-side-by-side") {
-            return self.ctx.all(told).await.into_iter().collect::<WorkflowResult<Vec<()>>>().map(drop);
+            return self.ctx.all(reboots).await.into_iter().collect::<WorkflowResult<Vec<()>>>().map(drop);
         }
-        for one in told {
+        for one in reboots {
             one.await?;
         }
         Ok(())
@@ -64,7 +64,7 @@ impl Exchange<'_> {
     async fn arm(&self, boot: &Boot, at: Timestamp, way: &HostAccess) -> WorkflowResult<()> {
         let unit = format!("windlass-reboot-{}-{}", self.ctx.run_id(), boot.node);
         let arm = ArmReboot { boot: boot.clone(), at, unit, way: way.clone() };
-        let step = |_| self.ctx.run(arm.clone()).timeout(TELLING_LIMIT).retry(THROUGH_OUTAGE);
+        let step = |_| self.ctx.run(arm.clone()).timeout(REBOOT_REQUEST_LIMIT).retry(THROUGH_OUTAGE);
         retry_or_ask(self.ctx, &format!("arm-{}", boot.node), step).await.map(drop)
     }
 
@@ -78,8 +78,8 @@ impl Exchange<'_> {
         let (workers, control_plane) =
             (servers.workers.chunks(SERVERS_AT_A_TIME), servers.control_plane.chunks(SERVERS_AT_A_TIME));
         for few in workers.chain(control_plane) {
-            let told = few.iter().map(|host| self.reboot_server(host, cloud));
-            ctx.all(told).await.into_iter().collect::<WorkflowResult<Vec<()>>>()?;
+            let reboots = few.iter().map(|host| self.reboot_server(host, cloud));
+            ctx.all(reboots).await.into_iter().collect::<WorkflowResult<Vec<()>>>()?;
         }
         Ok(())
     }
@@ -100,30 +100,30 @@ impl Exchange<'_> {
     /// Waits until every node is in another boot, and runs its pods.
     pub(super) async fn rebooted(&mut self, boots: &[Boot]) -> WorkflowResult<()> {
         self.ctx.status("all nodes are rebooting; the API will be unavailable for a while");
-        self.back(boots).await?;
+        self.await_reboots(boots).await?;
         if self.ctx.patched("pods-after-reboots") {
             self.reboot_stranded().await?;
         }
         Ok(())
     }
 
-    pub(super) async fn back(&mut self, boots: &[Boot]) -> WorkflowResult<()> {
+    pub(super) async fn await_reboots(&mut self, boots: &[Boot]) -> WorkflowResult<()> {
         let ctx = self.ctx;
         let wait = self.reboots_of(boots);
         let limit = REBOOTS_LIMIT + self.intervals(boots.len());
         let seen = retry_or_ask(ctx, "reboots", |_| ctx.run(wait.clone()).timeout(limit).retry(WAIT_RETRIES)).await?;
         self.evidence.push(seen.evidence);
-        self.outage = Outage::None;
+        self.outage = OutageState::None;
         Ok(())
     }
 
     /// A run that ends in the outage gives health checks back only when it has seen every node come back: they would replace nodes that
     /// boot. Nodes that nobody told to reboot are a person's, and the checks with them.
     pub(super) async fn end_outage(&mut self, changes: &mut TemporaryChanges) {
-        let boots = match std::mem::replace(&mut self.outage, Outage::None) {
-            Outage::None => return,
-            Outage::Switched | Outage::Rolling => return changes.keep_health_checks(&self.still_out()),
-            Outage::Told(boots) => boots,
+        let boots = match std::mem::replace(&mut self.outage, OutageState::None) {
+            OutageState::None => return,
+            OutageState::Switched | OutageState::Rolling => return changes.keep_health_checks(&self.still_out()),
+            OutageState::RebootsRequested(boots) => boots,
         };
         self.ctx.status("waiting for rebooting nodes before health checks are resumed");
         let wait = self.reboots_of(&boots);

@@ -6,7 +6,7 @@ use windlass_activities::network::reboot::{Boot, ReadBoots};
 use windlass_activities::network::stranded::AwaitPods;
 use windlass_engine::{Gate, WorkflowError, WorkflowResult};
 
-use super::Exchange;
+use super::MigrationRun;
 use super::reboot::THROUGH_OUTAGE;
 use crate::retry_or_ask::retry_or_ask;
 
@@ -17,11 +17,11 @@ const PODS_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// The gate before nodes reboot once more on which pods don't come up.
 const AGAIN_GATE: &str = "reboot-again";
 
-impl Exchange<'_> {
+impl MigrationRun<'_> {
     /// Nodes on which pods don't come up are told to reboot once more, if a person says so.
     pub(super) async fn reboot_stranded(&mut self) -> WorkflowResult<()> {
-        let look = || self.ctx.run(AwaitPods { minutes: PODS_MINUTES }).timeout(PODS_LIMIT).retry(THROUGH_OUTAGE);
-        let seen = retry_or_ask(self.ctx, "pods", |_| look()).await?;
+        let check = || self.ctx.run(AwaitPods { minutes: PODS_MINUTES }).timeout(PODS_LIMIT).retry(THROUGH_OUTAGE);
+        let seen = retry_or_ask(self.ctx, "pods", |_| check()).await?;
         if seen.stranded.is_empty() {
             return Ok(());
         }
@@ -42,7 +42,7 @@ impl Exchange<'_> {
         let is_stranded = |boot: &Boot| seen.stranded.iter().any(|one| one.node == boot.node);
         boots.workers.retain(is_stranded);
         boots.control_plane.retain(is_stranded);
-        let told = self.tell_all(boots).await?;
-        self.back(&told).await
+        let reboots = self.request_reboots(boots).await?;
+        self.await_reboots(&reboots).await
     }
 }

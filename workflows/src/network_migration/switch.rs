@@ -7,7 +7,7 @@ use windlass_activities::network::switch::{AwaitMultus, SwitchPlugin};
 use windlass_engine::{Approval, Gate, WorkflowError, WorkflowResult};
 
 use super::waits::OPERATOR_LIMIT;
-use super::{Exchange, OWED, Outage};
+use super::{MigrationRun, OutageState, UNFINISHED_KEY};
 use crate::window::in_window;
 
 /// Multus is waited for so long, as in the vendor's own tests; on nodes without a network it can't be rolled out.
@@ -19,7 +19,7 @@ const OUTAGE_P90: Duration = Duration::from_secs(90 * 60);
 /// The gate before the plugin is switched.
 const SWITCH_GATE: &str = "switch-network";
 
-impl Exchange<'_> {
+impl MigrationRun<'_> {
     /// The point of no return: from here on only reboots bring the network back. Returns the boots that are to end.
     pub(super) async fn switch(&mut self) -> WorkflowResult<Vec<Boot>> {
         let approval = self.ask_to_switch("the nodes stay prepared").await?;
@@ -52,27 +52,27 @@ impl Exchange<'_> {
         let switched = ctx.run(switch).approved(approval).await;
         // What was cancelled on its way may have arrived.
         if !matches!(switched, Err(WorkflowError::Activity { .. })) {
-            self.outage = Outage::Switched;
+            self.outage = OutageState::Switched;
         }
         switched?;
         self.applied(self.to, Some(self.to), "switched").await?;
         ctx.run(AwaitMultus { minutes: MULTUS_MINUTES }).timeout(OPERATOR_LIMIT).await?;
         // Only now: a node that rebooted before the switch was applied runs the old plugin.
         let boots = ctx.run(ReadBoots {}).await?;
-        self.tell_all(boots).await
+        self.request_reboots(boots).await
     }
 
     /// Tells nodes to reboot, the control plane after the others, and returns all of them.
-    pub(super) async fn tell_all(&mut self, boots: Boots) -> WorkflowResult<Vec<Boot>> {
+    pub(super) async fn request_reboots(&mut self, boots: Boots) -> WorkflowResult<Vec<Boot>> {
         self.ctx.status("telling nodes to reboot");
         match &self.input.reboot_by {
             RebootWay::Daemon => self.arm_all(&boots, &HostAccess::Daemon).await?,
             RebootWay::Ssh { user } => self.arm_all(&boots, &HostAccess::Ssh { user: user.clone() }).await?,
             RebootWay::OpenStack { cloud } => self.reboot_servers(&boots, cloud).await?,
         }
-        let told: Vec<Boot> = boots.workers.into_iter().chain(boots.control_plane).collect();
-        self.outage = Outage::Told(told.clone());
-        Ok(told)
+        let reboots: Vec<Boot> = boots.workers.into_iter().chain(boots.control_plane).collect();
+        self.outage = OutageState::RebootsRequested(reboots.clone());
+        Ok(reboots)
     }
 
     /// Waits for a window that the whole outage fits, and checks again when it opens: days may have passed.
@@ -82,9 +82,14 @@ impl Exchange<'_> {
     ) -> WorkflowResult<()> {
         let Some(calendar) = &self.input.windows else { return Ok(()) };
         loop {
-            let latest_start =
-                in_window(self.ctx, calendar, OWED, "switch the network", OUTAGE_P90 + self.intervals(self.nodes as usize))
-                    .await?;
+            let latest_start = in_window(
+                self.ctx,
+                calendar,
+                UNFINISHED_KEY,
+                "switch the network",
+                OUTAGE_P90 + self.intervals(self.nodes as usize),
+            )
+            .await?;
             check().await?;
             if latest_start.is_none_or(|latest| self.ctx.now() <= latest) {
                 return Ok(());

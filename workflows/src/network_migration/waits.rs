@@ -8,7 +8,7 @@ use windlass_activities::update::pool::{AwaitPool, ListPools, PoolState};
 use windlass_activities::update::verify::CheckHealth;
 use windlass_engine::{RetryPolicy, WorkflowResult};
 
-use super::Exchange;
+use super::MigrationRun;
 use crate::limits::{HEALTH_LIMIT, WAIT_RETRIES};
 use crate::retry_or_ask::retry_or_ask;
 
@@ -26,7 +26,7 @@ pub(super) fn rollout_limit(nodes: u32) -> Duration {
     NODE_LIMIT * nodes.max(1) + POOL_MARGIN
 }
 
-impl Exchange<'_> {
+impl MigrationRun<'_> {
     pub(super) async fn applied(
         &self,
         applied: NetworkPlugin,

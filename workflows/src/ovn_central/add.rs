@@ -8,7 +8,7 @@ use windlass_activities::ovn::directory::LookAtDirectory;
 use windlass_cluster::NodeName;
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
-use super::{CentralChanged, CentralTerms, DISK_LIMIT, Exchange, look};
+use super::{CentralChanged, CentralTerms, DISK_LIMIT, MembershipChange, preflight};
 use crate::declaration::{Declaration, RoleScope};
 use crate::retry_or_ask::retry_or_ask;
 
@@ -34,24 +34,24 @@ pub(crate) const OVN_CENTRAL_ADD: Declaration = Declaration {
 /// Takes a member in.
 pub async fn ovn_central_add(ctx: WorkflowContext, input: OvnCentralAdd) -> WorkflowResult<CentralChanged> {
     let check = CheckCentral { remove: None, add: Some(input.node.clone()), add_first: false };
-    let report = look(&ctx, &input.terms, check.clone()).await?;
-    let mut exchange = Exchange::begin(&ctx, &input.terms, &report).await?;
-    let outcome = add(&mut exchange, &input.node, &report, check).await;
-    exchange.end(outcome).await
+    let report = preflight(&ctx, &input.terms, check.clone()).await?;
+    let mut change = MembershipChange::begin(&ctx, &input.terms, &report).await?;
+    let outcome = add(&mut change, &input.node, &report, check).await;
+    change.end(outcome).await
 }
 
 async fn add(
-    exchange: &mut Exchange<'_>,
+    change: &mut MembershipChange<'_>,
     node: &NodeName,
     report: &CentralReport,
     check: CheckCentral,
 ) -> WorkflowResult<CentralChanged> {
     let address = joining(report.joining)?;
-    let stale = exchange.clear(node, address).await?;
-    exchange.ready(check, &format!("add {node} to ovn-central"), report.nodes).await?;
-    exchange.put_stale_aside(stale, node, address).await?;
-    exchange.take_in(node, address).await?;
-    exchange.finish(report.central.node_ips.clone()).await
+    let stale = change.clear(node, address).await?;
+    change.ready(check, &format!("add {node} to ovn-central"), report.nodes).await?;
+    change.move_stale_aside(stale, node, address).await?;
+    change.add_member(node, address).await?;
+    change.finish(report.central.node_ips.clone()).await
 }
 
 /// The address that a look found for a node that shall join.
@@ -59,20 +59,20 @@ pub(super) fn joining(found: Option<IpAddr>) -> WorkflowResult<IpAddr> {
     found.ok_or_else(|| WorkflowError::Failed("the node to add has no address".to_owned()))
 }
 
-impl Exchange<'_> {
+impl MembershipChange<'_> {
     /// Nothing of an earlier membership may lie on the disk of a node that joins; found before anything is changed. Tells whether there are
     /// files that are to be moved once the window is open.
     pub(super) async fn clear(&mut self, node: &NodeName, address: IpAddr) -> WorkflowResult<bool> {
         self.ctx.status(format!("checking the disk of {node} for old databases"));
         self.reach_disks()?;
-        let look = LookAtDirectory {
+        let check = LookAtDirectory {
             node: node.clone(),
             address,
             access: self.access.clone(),
             namespace: self.namespace(),
             directory: self.directory(),
         };
-        let found = retry_or_ask(self.ctx, &format!("look-{node}"), |_| self.ctx.run(look.clone()).timeout(DISK_LIMIT)).await?;
+        let found = retry_or_ask(self.ctx, &format!("look-{node}"), |_| self.ctx.run(check.clone()).timeout(DISK_LIMIT)).await?;
         if found.stale.is_empty() {
             return Ok(false);
         }
@@ -80,7 +80,7 @@ impl Exchange<'_> {
             if self.terms.windows.is_some() && self.ctx.patched("window-before-first-change") {
                 return Ok(true);
             }
-            return self.put_aside(node, address).await.map(|()| false);
+            return self.move_directory_aside(node, address).await.map(|()| false);
         }
         let directory = self.directory().unwrap_or_default();
         let owner = if found.belongs_to.is_empty() { String::new() } else { format!(" (of {})", found.belongs_to.join(", ")) };
@@ -92,12 +92,12 @@ impl Exchange<'_> {
     }
 
     /// Moves the files that were found before the window.
-    pub(super) async fn put_stale_aside(&mut self, stale: bool, node: &NodeName, address: IpAddr) -> WorkflowResult<()> {
-        if stale { self.put_aside(node, address).await } else { Ok(()) }
+    pub(super) async fn move_stale_aside(&mut self, stale: bool, node: &NodeName, address: IpAddr) -> WorkflowResult<()> {
+        if stale { self.move_directory_aside(node, address).await } else { Ok(()) }
     }
 
     /// Into the Deployment, from where its pod joins both databases, then into the clients' addresses.
-    pub(super) async fn take_in(&mut self, node: &NodeName, address: IpAddr) -> WorkflowResult<()> {
+    pub(super) async fn add_member(&mut self, node: &NodeName, address: IpAddr) -> WorkflowResult<()> {
         self.ctx.status(format!("adding {node} to ovn-central"));
         let before = self.node_ips.clone();
         self.prepare_switch(&before).await?;
@@ -105,6 +105,6 @@ impl Exchange<'_> {
         // The new address comes last: a pod whose address is first and that finds no leader founds a cluster of its own.
         let members = before.iter().copied().chain([address]).collect();
         self.set_members(&format!("with-{node}"), members).await?;
-        self.tell_clients(&format!("with-{node}")).await
+        self.update_clients(&format!("with-{node}")).await
     }
 }

@@ -8,7 +8,7 @@ use windlass_activities::ovn::clients::{AwaitClient, Client, ListClients, ListSt
 use windlass_activities::ovn::{OvnNamespace, list};
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
-use super::Exchange;
+use super::MembershipChange;
 use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
 
@@ -18,12 +18,12 @@ const CLIENT_LIMIT: Duration = Duration::from_secs(12 * 3600);
 /// One pod, on one node.
 const POD_LIMIT: Duration = Duration::from_secs(15 * 60);
 
-impl Exchange<'_> {
+impl MembershipChange<'_> {
     /// Tells every workload the members' addresses as they are now.
-    pub(super) async fn tell_clients(&mut self, name: &str) -> WorkflowResult<()> {
+    pub(super) async fn update_clients(&mut self, name: &str) -> WorkflowResult<()> {
         for client in self.clients.clone() {
             self.ctx.status(format!("updating the database addresses of {}", client.name));
-            self.tell(name, &client).await?;
+            self.update_client(name, &client).await?;
         }
         for client in &mut self.clients {
             client.addresses.clone_from(&self.node_ips);
@@ -31,7 +31,7 @@ impl Exchange<'_> {
         Ok(())
     }
 
-    async fn tell(&self, name: &str, client: &Client) -> WorkflowResult<()> {
+    async fn update_client(&self, name: &str, client: &Client) -> WorkflowResult<()> {
         let (ctx, addresses) = (self.ctx, self.node_ips.clone());
         let set = SetDatabaseAddresses { client: client.clone(), addresses: addresses.clone() };
         retry_or_ask(ctx, &format!("tell-{}-{name}", client.name), |_| ctx.run(set.clone())).await?;

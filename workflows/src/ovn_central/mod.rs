@@ -85,7 +85,7 @@ const OVS_POD_P90: Duration = Duration::from_secs(60);
 const HOST_PODS: &str = "host-pods";
 
 /// Under which key the unfinished change is listed as owed.
-pub(crate) const OWED: &str = "ovn-central-members";
+pub(crate) const UNFINISHED_KEY: &str = "ovn-central-members";
 
 /// What was done.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -102,7 +102,7 @@ pub struct CentralChanged {
 }
 
 /// A change that is under way: what was found before it, and the members as they are by now.
-struct Exchange<'a> {
+struct MembershipChange<'a> {
     ctx: &'a WorkflowContext,
     terms: &'a CentralTerms,
     report: &'a CentralReport,
@@ -117,7 +117,7 @@ struct Exchange<'a> {
 }
 
 /// Looks at everything before anything is changed, and stops if it is not as the plan saw it.
-async fn look(ctx: &WorkflowContext, terms: &CentralTerms, check: CheckCentral) -> WorkflowResult<CentralReport> {
+async fn preflight(ctx: &WorkflowContext, terms: &CentralTerms, check: CheckCentral) -> WorkflowResult<CentralReport> {
     ctx.status("checking ovn-central before anything is changed");
     let report = ctx.run(check).await?;
     if !report.blockers.is_empty() {
@@ -130,7 +130,7 @@ async fn look(ctx: &WorkflowContext, terms: &CentralTerms, check: CheckCentral) 
     Err(WorkflowError::Failed(format!("ovn-central has changed since the plan: {}; plan again", moved.join("; "))))
 }
 
-impl<'a> Exchange<'a> {
+impl<'a> MembershipChange<'a> {
     /// Gathers what a change needs to know, and gets approval for a new selector.
     async fn begin(ctx: &'a WorkflowContext, terms: &'a CentralTerms, report: &'a CentralReport) -> WorkflowResult<Self> {
         let central = &report.central;
@@ -140,7 +140,7 @@ impl<'a> Exchange<'a> {
         let node_ips = central.node_ips.clone();
         let clients = clients::listed(ctx, report.namespace(), &node_ips).await?;
         let placement = report.installation.as_ref().map(|found| found.placement.clone()).unwrap_or_default();
-        let exchange = Self {
+        let change = Self {
             ctx,
             terms,
             report,
@@ -152,8 +152,8 @@ impl<'a> Exchange<'a> {
             evidence: Vec::new(),
             reaches_disks: false,
         };
-        exchange.approve_switch().await?;
-        Ok(exchange)
+        change.approve_switch().await?;
+        Ok(change)
     }
 
     fn namespace(&self) -> OvnNamespace {
@@ -172,23 +172,23 @@ impl<'a> Exchange<'a> {
             let changes = u32::from(check.remove.is_some()) + u32::from(check.add.is_some());
             let needs = (CHANGE_P90 + OVS_POD_P90 * ovs_pods) * changes;
             loop {
-                let latest_start = in_window(self.ctx, calendar, OWED, what, needs).await?;
+                let latest_start = in_window(self.ctx, calendar, UNFINISHED_KEY, what, needs).await?;
                 // Days may have passed since the plan's look.
-                look(self.ctx, self.terms, check.clone()).await?;
+                preflight(self.ctx, self.terms, check.clone()).await?;
                 if latest_start.is_none_or(|latest| self.ctx.now() <= latest) {
                     break;
                 }
             }
         }
         self.back_up().await?;
-        self.owe()
+        self.record_unfinished()
     }
 
     /// From the first write to the last, the databases, `NODE_IPS`, the labels and the clients do not say the same.
-    fn owe(&self) -> WorkflowResult<()> {
+    fn record_unfinished(&self) -> WorkflowResult<()> {
         let text = "the change of ovn-central's members is not finished: its databases, NODE_IPS, labels and clients may differ. To continue: \
                     windlass resume. By hand: see docs/ovn-central.md";
-        self.ctx.hold(OWED, text, &self.node_ips)
+        self.ctx.hold(UNFINISHED_KEY, text, &self.node_ips)
     }
 
     async fn back_up(&mut self) -> WorkflowResult<()> {
@@ -203,7 +203,7 @@ impl<'a> Exchange<'a> {
     }
 
     /// Waits until the members of both databases are these and agree.
-    async fn agree(&self, name: &str, databases: &[Database], members: &[IpAddr]) -> WorkflowResult<Vec<String>> {
+    async fn await_members(&self, name: &str, databases: &[Database], members: &[IpAddr]) -> WorkflowResult<Vec<String>> {
         let mut evidence = Vec::new();
         for &(database, cluster) in self.clusters.iter().filter(|(database, _)| databases.contains(database)) {
             let wait = AwaitMembers { database, cluster, members: members.to_vec(), namespace: self.namespace() };
@@ -229,7 +229,7 @@ impl<'a> Exchange<'a> {
             .await?;
         let has_left = node_ips.len() < self.node_ips.len();
         self.node_ips = node_ips;
-        self.agree(name, &Database::BOTH, &self.node_ips).await?;
+        self.await_members(name, &Database::BOTH, &self.node_ips).await?;
         self.finish_placement(name, has_left).await
     }
 
@@ -261,9 +261,9 @@ impl<'a> Exchange<'a> {
     /// The last look: both databases whole, with exactly these members.
     async fn finish(&mut self, from: Vec<IpAddr>) -> WorkflowResult<CentralChanged> {
         self.ctx.status("checking the result");
-        let seen = self.agree("at-the-end", &Database::BOTH, &self.node_ips).await?;
+        let seen = self.await_members("at-the-end", &Database::BOTH, &self.node_ips).await?;
         self.evidence.extend(seen);
-        self.ctx.give_back(OWED);
+        self.ctx.give_back(UNFINISHED_KEY);
         Ok(CentralChanged { from, to: self.node_ips.clone(), evidence: self.evidence.clone(), follow_up: self.follow_up() })
     }
 

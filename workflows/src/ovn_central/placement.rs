@@ -8,10 +8,10 @@ use windlass_activities::ovn::{Installation, Placement};
 use windlass_cluster::NodeName;
 use windlass_engine::{Gate, WorkflowResult};
 
-use super::Exchange;
+use super::MembershipChange;
 use crate::retry_or_ask::retry_or_ask;
 
-impl Exchange<'_> {
+impl MembershipChange<'_> {
     /// Asks for approval if the Deployment's selector has to be replaced.
     pub(super) async fn approve_switch(&self) -> WorkflowResult<()> {
         let notice = self.report.installation.as_ref().and_then(Installation::switch_notice);

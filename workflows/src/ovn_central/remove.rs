@@ -10,7 +10,7 @@ use windlass_activities::ovn::kick::KickServer;
 use windlass_cluster::NodeName;
 use windlass_engine::{Gate, WorkflowContext, WorkflowError, WorkflowResult};
 
-use super::{CentralChanged, CentralTerms, DISK_LIMIT, Exchange, kick_gate, look, question};
+use super::{CentralChanged, CentralTerms, DISK_LIMIT, MembershipChange, kick_gate, preflight, question};
 use crate::declaration::{Declaration, RoleScope};
 use crate::retry_or_ask::retry_or_ask;
 
@@ -36,18 +36,22 @@ pub(crate) const OVN_CENTRAL_REMOVE: Declaration = Declaration {
 /// Takes a member out.
 pub async fn ovn_central_remove(ctx: WorkflowContext, input: OvnCentralRemove) -> WorkflowResult<CentralChanged> {
     let check = CheckCentral { remove: Some(input.node), add: None, add_first: false };
-    let report = look(&ctx, &input.terms, check.clone()).await?;
-    let mut exchange = Exchange::begin(&ctx, &input.terms, &report).await?;
-    let outcome = remove(&mut exchange, &report, check).await;
-    exchange.end(outcome).await
+    let report = preflight(&ctx, &input.terms, check.clone()).await?;
+    let mut change = MembershipChange::begin(&ctx, &input.terms, &report).await?;
+    let outcome = remove(&mut change, &report, check).await;
+    change.end(outcome).await
 }
 
-async fn remove(exchange: &mut Exchange<'_>, report: &CentralReport, check: CheckCentral) -> WorkflowResult<CentralChanged> {
+async fn remove(
+    change: &mut MembershipChange<'_>,
+    report: &CentralReport,
+    check: CheckCentral,
+) -> WorkflowResult<CentralChanged> {
     let leaving = leaving(report.leaving.as_ref())?;
-    exchange.ask(leaving).await?;
-    exchange.ready(check, &format!("remove {} from ovn-central", leaving.node), report.nodes).await?;
-    exchange.take_out(leaving).await?;
-    exchange.finish(report.central.node_ips.clone()).await
+    change.approve_removal(leaving).await?;
+    change.ready(check, &format!("remove {} from ovn-central", leaving.node), report.nodes).await?;
+    change.remove_member(leaving).await?;
+    change.finish(report.central.node_ips.clone()).await
 }
 
 /// The member that a look found for a node that shall leave.
@@ -55,15 +59,15 @@ pub(super) fn leaving(found: Option<&Leaving>) -> WorkflowResult<&Leaving> {
     found.ok_or_else(|| WorkflowError::Failed("the node to remove is not a member".to_owned()))
 }
 
-impl Exchange<'_> {
+impl MembershipChange<'_> {
     /// A person agrees before a member is taken out, with what is known of it.
-    pub(super) async fn ask(&self, leaving: &Leaving) -> WorkflowResult<()> {
+    pub(super) async fn approve_removal(&self, leaving: &Leaving) -> WorkflowResult<()> {
         let gate = Gate::new(kick_gate(&leaving.node), question(leaving, self.node_ips.len()));
         self.ctx.gate(gate).await.map(drop)
     }
 
     /// Out of both databases, then out of the Deployment, then out of the clients' addresses, then off its disk.
-    pub(super) async fn take_out(&mut self, leaving: &Leaving) -> WorkflowResult<()> {
+    pub(super) async fn remove_member(&mut self, leaving: &Leaving) -> WorkflowResult<()> {
         let (node, address) = (&leaving.node, leaving.address);
         let before = self.node_ips.clone();
         let rest: Vec<IpAddr> = before.iter().copied().filter(|member| *member != address).collect();
@@ -85,7 +89,7 @@ impl Exchange<'_> {
             };
             retry_or_ask(self.ctx, &format!("kick-{database}-{node}"), |_| self.ctx.run(kick.clone())).await?;
             // The next database only once this one is sure: never two changes at a time.
-            self.agree(&format!("without-{node}"), &[database], &rest).await?;
+            self.await_members(&format!("without-{node}"), &[database], &rest).await?;
         }
         self.ctx.status(format!("removing {node} from the deployment"));
         if !leaving.gone {
@@ -95,18 +99,18 @@ impl Exchange<'_> {
         let remove = RemoveCentralPod { node: node.clone(), address, namespace: self.namespace() };
         retry_or_ask(self.ctx, &format!("pod-{node}"), |_| self.ctx.run(remove.clone())).await?;
         self.set_members(&format!("without-{node}"), rest).await?;
-        self.tell_clients(&format!("without-{node}")).await?;
+        self.update_clients(&format!("without-{node}")).await?;
         if leaving.gone && matches!(self.access, HostAccess::Pod { .. }) {
             let directory = self.directory().unwrap_or_default();
             // No pod reaches a machine that is no node; what joins is looked at before, whatever it was.
             self.evidence.push(format!("{address} is no longer a node: the files in {directory} on its disk were left there"));
             return Ok(());
         }
-        self.put_aside(node, address).await
+        self.move_directory_aside(node, address).await
     }
 
     /// The files of a server that was taken out are of no use to the cluster, and in the way of the node's return.
-    pub(super) async fn put_aside(&mut self, node: &NodeName, address: IpAddr) -> WorkflowResult<()> {
+    pub(super) async fn move_directory_aside(&mut self, node: &NodeName, address: IpAddr) -> WorkflowResult<()> {
         self.ctx.status(format!("moving the databases on {node} aside"));
         self.reach_disks()?;
         let (access, marker) = (self.access.clone(), self.ctx.run_id().to_string());

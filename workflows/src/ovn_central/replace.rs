@@ -7,7 +7,7 @@ use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
 use super::add::joining;
 use super::remove::leaving;
-use super::{CentralChanged, CentralTerms, Exchange, look};
+use super::{CentralChanged, CentralTerms, MembershipChange, preflight};
 use crate::declaration::{Declaration, RoleScope};
 
 /// What is to be done.
@@ -40,31 +40,31 @@ pub async fn ovn_central_replace(ctx: WorkflowContext, input: OvnCentralReplace)
         return Err(WorkflowError::Failed(format!("{} can't join before it leaves; plan again without --add-first", input.node)));
     }
     let check = CheckCentral { remove: Some(input.node.clone()), add: Some(input.with.clone()), add_first: input.add_first };
-    let report = look(&ctx, &input.terms, check.clone()).await?;
-    let mut exchange = Exchange::begin(&ctx, &input.terms, &report).await?;
-    let outcome = replace(&mut exchange, &input, &report, check).await;
-    exchange.end(outcome).await
+    let report = preflight(&ctx, &input.terms, check.clone()).await?;
+    let mut change = MembershipChange::begin(&ctx, &input.terms, &report).await?;
+    let outcome = replace(&mut change, &input, &report, check).await;
+    change.end(outcome).await
 }
 
 async fn replace(
-    exchange: &mut Exchange<'_>,
+    change: &mut MembershipChange<'_>,
     input: &OvnCentralReplace,
     report: &CentralReport,
     check: CheckCentral,
 ) -> WorkflowResult<CentralChanged> {
     let (old, address) = (leaving(report.leaving.as_ref())?, joining(report.joining)?);
-    let stale = !input.is_same() && exchange.clear(&input.with, address).await?;
-    exchange.ask(old).await?;
-    exchange.ready(check, &format!("replace {} with {} in ovn-central", input.node, input.with), report.nodes).await?;
-    exchange.put_stale_aside(stale, &input.with, address).await?;
+    let stale = !input.is_same() && change.clear(&input.with, address).await?;
+    change.approve_removal(old).await?;
+    change.ready(check, &format!("replace {} with {} in ovn-central", input.node, input.with), report.nodes).await?;
+    change.move_stale_aside(stale, &input.with, address).await?;
     if input.add_first {
-        exchange.take_in(&input.with, address).await?;
-        exchange.take_out(old).await?;
+        change.add_member(&input.with, address).await?;
+        change.remove_member(old).await?;
     } else {
-        exchange.take_out(old).await?;
-        exchange.take_in(&input.with, address).await?;
+        change.remove_member(old).await?;
+        change.add_member(&input.with, address).await?;
     }
-    exchange.finish(report.central.node_ips.clone()).await
+    change.finish(report.central.node_ips.clone()).await
 }
 
 impl OvnCentralReplace {

@@ -89,12 +89,12 @@ impl Pins {
             differs("the installation", planned.to_string(), found.to_string());
         }
         for database in Database::BOTH {
-            differs(&format!("the {database} database"), self.in_words(database), now.in_words(database));
+            differs(&format!("the {database} database"), self.describe(database), now.describe(database));
         }
         lines
     }
 
-    fn in_words(&self, database: Database) -> String {
+    fn describe(&self, database: Database) -> String {
         let found = self.databases.iter().find(|(known, ..)| *known == database);
         let Some((_, cluster, voters)) = found else { return "absent".to_owned() };
         let cluster = cluster.map_or_else(|| "no cluster".to_owned(), |cluster| format!("cluster {cluster}"));

@@ -194,12 +194,13 @@ pub(super) fn of_central(report: &CentralReport) -> Vec<String> {
 }
 
 /// The keys of changes that are done, or owed.
-const OWED: [&str; 3] = [crate::kuryr_to_ovn::OWED, crate::network_migration::OWED, crate::ovn_central::OWED];
+const UNFINISHED_KEY: [&str; 3] =
+    [crate::kuryr_to_ovn::UNFINISHED_KEY, crate::network_migration::UNFINISHED_KEY, crate::ovn_central::UNFINISHED_KEY];
 
 fn restores(sources: &PlanSources<'_>) -> Vec<String> {
     let held = sources.draft.dry_run.deeds.iter().filter_map(|deed| match &deed.what {
         // A change that is not done is owed, not given back.
-        Deed::Hold { key, .. } if OWED.contains(&key.as_str()) => None,
+        Deed::Hold { key, .. } if UNFINISHED_KEY.contains(&key.as_str()) => None,
         Deed::Hold { text, .. } => Some(text.clone()),
         Deed::Activity { .. } | Deed::Gate { .. } | Deed::Sleep | Deed::GiveBack { .. } => None,
     });

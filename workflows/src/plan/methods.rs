@@ -8,11 +8,10 @@ use windlass_activities::network::live::AwaitLivePhase;
 use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::pool::{AwaitPool, PoolState};
-use windlass_engine::Activity;
 
 use super::oracle::migration_of;
 use super::sources::{PlanSources, activities, outage};
-use crate::duration::in_words;
+use crate::duration::format_duration;
 
 /// One way to migrate this cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -63,7 +62,7 @@ pub(super) fn compare(sources: &PlanSources<'_>, planned_seconds: u64) -> Vec<Mi
 /// The comparison as labelled lines.
 pub(super) fn describe(ways: &[MigrationMethod]) -> Vec<(&'static str, String)> {
     let Some(better) = ways.iter().find(|method| method.recommended) else { return Vec::new() };
-    let time = |seconds: u64| in_words(Duration::from_secs(seconds.div_ceil(60) * 60));
+    let time = |seconds: u64| format_duration(Duration::from_secs(seconds.div_ceil(60) * 60));
     let mut lines = Vec::new();
     for method in ways {
         let outage =

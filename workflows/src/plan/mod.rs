@@ -124,10 +124,10 @@ impl Plan {
         }
         lines.extend(changed(&self.facts, &now.facts));
         lines.extend(moved_nodes(&self.nodes, &now.nodes));
-        let steps = |plan: &Self| plan.steps.iter().map(PlannedStep::in_words).collect::<Vec<_>>();
+        let steps = |plan: &Self| plan.steps.iter().map(PlannedStep::describe).collect::<Vec<_>>();
         lines.extend(changed(&steps(self), &steps(now)));
         lines.extend(self.steps.iter().flat_map(|step| {
-            let same = now.steps.iter().find(|other| other.in_words() == step.in_words());
+            let same = now.steps.iter().find(|other| other.describe() == step.describe());
             same.map(|other| changed(&step.requests, &other.requests)).unwrap_or_default()
         }));
         lines.extend(changed(&self.blockers, &now.blockers));
@@ -147,7 +147,7 @@ impl PlannedStep {
         self.gate.as_ref().is_some_and(|gate| self.summary == format!("gate {gate}"))
     }
 
-    fn in_words(&self) -> String {
+    fn describe(&self) -> String {
         format!("{} ({})", self.summary, self.class)
     }
 }

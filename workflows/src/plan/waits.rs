@@ -7,7 +7,7 @@ use windlass_engine::foresee::{Asked, Deed, Foreseen};
 use windlass_engine::{Effect, Json, Timestamp};
 
 use super::PlannedStep;
-use crate::duration::in_words;
+use crate::duration::format_duration;
 use crate::temporary_changes::paused_pool;
 use crate::window::reason_to_wait;
 
@@ -39,7 +39,7 @@ pub(super) fn long_pause(deeds: &[Foreseen]) -> Option<String> {
         format!(
             "pools stay paused for up to {}, from the first window to the last: their nodes reboot only once, after the control plane is at its \
              target. Until then they get no new configuration, and machine health checks do not replace machines",
-            in_words(length)
+            format_duration(length)
         )
     })
 }

@@ -7,7 +7,7 @@ use windlass_activities::update::deadline::{Deadline, PausedPool, ReadDeadlines}
 use windlass_engine::{Gate, RetryPolicy, Timestamp, WorkflowContext, WorkflowError};
 
 /// Deadlines are read again at least this often: certificates are renewed, and the cluster may have been replaced under us.
-const LOOK_AGAIN: Duration = Duration::from_secs(7 * 24 * 3600);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// The watching must not park the run that it watches over.
 const UNLIMITED: RetryPolicy =
@@ -25,18 +25,18 @@ pub(super) async fn watch(ctx: &WorkflowContext, paused: &[PausedPool]) {
         };
         let now = ctx.now();
         for deadline in deadlines.iter().filter(|deadline| deadline.escalate_at() <= now) {
-            if shown.insert(deadline.what.clone()) && ask(ctx, deadline, shown.len()).await.is_err() {
+            if shown.insert(deadline.what.clone()) && request_approval(ctx, deadline, shown.len()).await.is_err() {
                 return;
             }
         }
-        if ctx.sleep_until(next_look(&deadlines, ctx.now())).because("the next deadline check").await.is_err() {
+        if ctx.sleep_until(next_check(&deadlines, ctx.now())).because("the next deadline check").await.is_err() {
             return;
         }
     }
 }
 
 /// A rejection is an answer too: the person has seen it. Only a cancellation is handed on.
-async fn ask(ctx: &WorkflowContext, deadline: &Deadline, number: usize) -> Result<(), WorkflowError> {
+async fn request_approval(ctx: &WorkflowContext, deadline: &Deadline, number: usize) -> Result<(), WorkflowError> {
     let question = format!(
         "Deadline ahead: {} at {} ({}).\n{}\nUnpause the pools before that. If no window comes in time, `windlass resume --now` starts the \
          next step outside of one.\nEither answer only confirms that you have seen this; the run continues.",
@@ -51,7 +51,7 @@ async fn ask(ctx: &WorkflowContext, deadline: &Deadline, number: usize) -> Resul
     }
 }
 
-fn next_look(deadlines: &[Deadline], now: Timestamp) -> Timestamp {
+fn next_check(deadlines: &[Deadline], now: Timestamp) -> Timestamp {
     let ahead = deadlines.iter().map(Deadline::escalate_at).filter(|at| *at > now);
-    ahead.min().unwrap_or_else(|| now.plus(LOOK_AGAIN)).min(now.plus(LOOK_AGAIN))
+    ahead.min().unwrap_or_else(|| now.plus(RECHECK_INTERVAL)).min(now.plus(RECHECK_INTERVAL))
 }

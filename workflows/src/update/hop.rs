@@ -4,15 +4,14 @@ use std::time::Duration;
 
 use windlass_activities::update::admin_ack::{self, AcknowledgeGate, ReadGates};
 use windlass_activities::update::channel::AwaitUpdatesRetrieved;
-use windlass_activities::update::control_plane::{AwaitControlPlane, ReadUpdateState, RequestUpdate};
+use windlass_activities::update::control_plane::{AwaitControlPlane, ReadUpdateState, RequestUpdate, UpdateState};
 use windlass_activities::update::release::{Hop, Minor, Release, ResolveHop};
 use windlass_activities::update::target::CheckRisks;
-use windlass_engine::{Gate, WorkflowContext, WorkflowResult};
+use windlass_engine::{Gate, Timestamp, WorkflowContext, WorkflowResult};
 
 use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
-use crate::update::Update;
-use crate::update::before_window::Agreed;
+use crate::update::UpdateRun;
 use crate::update::begin::{Disruptive, ready, still_ready};
 
 /// Half of the measured control-plane updates take 81 minutes, nine in ten under 15 hours; past that a person looks anyway, and
@@ -22,13 +21,27 @@ const HOP_LIMIT: Duration = Duration::from_secs(4 * 3600);
 /// The operator reads the graph every few minutes and at once after a change of the channel.
 const OFFER_LIMIT: Duration = Duration::from_secs(1800);
 
+/// What was settled before the first change.
+pub(super) struct FirstHopApproval {
+    /// The first hop, with its release pinned.
+    pub(super) hop: Hop,
+    /// What the cluster was asked to run, read before anyone was asked anything.
+    pub(super) seen: UpdateState,
+    /// The version that the credentials were prepared for, if the cluster has yet to be told.
+    pub(super) credentials: Option<String>,
+    /// The acknowledgements that a person gave, to be written to the cluster.
+    pub(super) acknowledged: Vec<admin_ack::Gate>,
+    /// The latest moment at which the hop can start; none if it is bound to no window.
+    pub(super) latest_start: Option<Timestamp>,
+}
+
 /// Takes the control plane along one hop. What was agreed before the first window is not asked again.
 pub(super) async fn hop(
     ctx: &WorkflowContext,
-    update: &Update<'_>,
+    update: &UpdateRun<'_>,
     name: &str,
     hop: &Hop,
-    agreed: Option<Agreed>,
+    agreed: Option<FirstHopApproval>,
 ) -> WorkflowResult<Release> {
     ctx.status(format!("control plane to {}", hop.minor));
     let hop = agreed.as_ref().map_or(hop, |agreed| &agreed.hop);
@@ -60,10 +73,10 @@ pub(super) async fn hop(
 /// Everything that must be so before a hop: its release offered, the vendor's questions answered, the cluster healthy.
 async fn prepare(
     ctx: &WorkflowContext,
-    update: &Update<'_>,
+    update: &UpdateRun<'_>,
     name: &str,
     hop: &Hop,
-    agreed: Option<&Agreed>,
+    agreed: Option<&FirstHopApproval>,
 ) -> WorkflowResult<Release> {
     if let Some(channel) = update.channel {
         let wait = AwaitUpdatesRetrieved {
@@ -77,7 +90,7 @@ async fn prepare(
     let release = pin(ctx, update, name, hop).await?;
     let prepared_for = match (&update.terms.credentials, agreed) {
         (_, Some(agreed)) => agreed.credentials.clone(),
-        (Some(spec), None) => crate::credentials::agree(ctx, name, &release, spec).await?,
+        (Some(spec), None) => crate::credentials::confirm(ctx, name, &release, spec).await?,
         (None, None) => None,
     };
     if let Some(version) = prepared_for {
@@ -86,7 +99,7 @@ async fn prepare(
     let new_minor = leaves_minor(update, &release);
     let acknowledged = match agreed {
         Some(agreed) => agreed.acknowledged.clone(),
-        None if new_minor => agree_to_acknowledge(ctx, name, &release).await?,
+        None if new_minor => confirm_acknowledgements(ctx, name, &release).await?,
         None => Vec::new(),
     };
     for gate in acknowledged {
@@ -105,7 +118,7 @@ async fn prepare(
 }
 
 /// The release of a hop; the newest that the cluster recommends now if none could be pinned before.
-pub(super) async fn pin(ctx: &WorkflowContext, update: &Update<'_>, name: &str, hop: &Hop) -> WorkflowResult<Release> {
+pub(super) async fn pin(ctx: &WorkflowContext, update: &UpdateRun<'_>, name: &str, hop: &Hop) -> WorkflowResult<Release> {
     if let Some(release) = &hop.release {
         return Ok(release.clone());
     }
@@ -114,7 +127,7 @@ pub(super) async fn pin(ctx: &WorkflowContext, update: &Update<'_>, name: &str, 
 }
 
 /// Whether a hop leaves the minor release that the update began at.
-pub(super) fn leaves_minor(update: &Update<'_>, release: &Release) -> bool {
+pub(super) fn leaves_minor(update: &UpdateRun<'_>, release: &Release) -> bool {
     Minor::of(&release.version) != Minor::of(&update.from.version)
 }
 
@@ -124,12 +137,12 @@ pub(super) fn title(release: &Release) -> String {
 }
 
 /// How long a hop takes at most in nine of ten cases.
-pub(super) fn needed(update: &Update<'_>) -> Duration {
+pub(super) fn needed(update: &UpdateRun<'_>) -> Duration {
     Duration::from_secs(update.terms.estimates().hop.p90_seconds)
 }
 
 /// Shows a person what the vendor wants confirmed before this hop; gives what the cluster is to be told.
-pub(super) async fn agree_to_acknowledge(
+pub(super) async fn confirm_acknowledgements(
     ctx: &WorkflowContext,
     name: &str,
     release: &Release,
@@ -149,7 +162,7 @@ pub(super) async fn agree_to_acknowledge(
 }
 
 /// Products on top of the platform follow each hop before the next one begins.
-async fn pause_for_layered(ctx: &WorkflowContext, update: &Update<'_>, name: &str, release: &Release) -> WorkflowResult<()> {
+async fn pause_for_layered(ctx: &WorkflowContext, update: &UpdateRun<'_>, name: &str, release: &Release) -> WorkflowResult<()> {
     if update.terms.layered.is_empty() {
         return Ok(());
     }

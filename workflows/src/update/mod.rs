@@ -32,7 +32,7 @@ use crate::limits::{HEALTH_LIMIT, WAIT_RETRIES};
 use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::TemporaryChanges;
 use crate::terms::Terms;
-use before_window::Agreed;
+use hop::FirstHopApproval;
 
 /// What both updates and their plans run.
 pub(crate) const ACTIVITIES: &[Activities] = &[
@@ -67,7 +67,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
 ];
 
 /// Where an update goes, and on which terms.
-pub(crate) struct Update<'a> {
+pub(crate) struct UpdateRun<'a> {
     /// The channel to change to, if it is to be another one.
     pub(crate) new_channel: Option<&'a Channel>,
     /// The channel that offers the releases; none for a cluster without an update service.
@@ -79,11 +79,11 @@ pub(crate) struct Update<'a> {
     /// What a person settled.
     pub(crate) terms: &'a Terms,
     /// The command that continues the update if this run ends early.
-    pub(crate) again: String,
+    pub(crate) continue_command: String,
 }
 
 /// What was done.
-pub(crate) struct Done {
+pub(crate) struct UpdateOutcome {
     /// The releases gone through, in order.
     pub(crate) through: Vec<Release>,
     /// The pools that were held and let go, in order.
@@ -93,18 +93,25 @@ pub(crate) struct Done {
 }
 
 /// Carries an update out. Completed, failed or cancelled: what was changed for the time of it is reverted.
-pub(crate) async fn carry_out(ctx: &WorkflowContext, update: &Update<'_>) -> WorkflowResult<Done> {
-    let mut changes = TemporaryChanges::continued_by(&update.again, update.terms.windows.is_some());
-    let done =
-        if update.hops.is_empty() { rest(ctx, update, &mut changes).await } else { whole(ctx, update, &mut changes).await };
+pub(crate) async fn execute(ctx: &WorkflowContext, update: &UpdateRun<'_>) -> WorkflowResult<UpdateOutcome> {
+    let mut changes = TemporaryChanges::continued_by(&update.continue_command, update.terms.windows.is_some());
+    let done = if update.hops.is_empty() {
+        finish_paused_pools(ctx, update, &mut changes).await
+    } else {
+        full_update(ctx, update, &mut changes).await
+    };
     changes.end(ctx, done).await
 }
 
-async fn whole(ctx: &WorkflowContext, update: &Update<'_>, changes: &mut TemporaryChanges) -> WorkflowResult<Done> {
+async fn full_update(
+    ctx: &WorkflowContext,
+    update: &UpdateRun<'_>,
+    changes: &mut TemporaryChanges,
+) -> WorkflowResult<UpdateOutcome> {
     // Runs from before this rule pause the pools at once and wait for the window afterwards.
     let agreed = match update.hops.first() {
         Some(first) if update.terms.windows.is_some() && ctx.patched("window-before-first-change") => {
-            Some(before_window::agree(ctx, update, &hop_name(1), first).await?)
+            Some(before_window::confirm(ctx, update, &hop_name(1), first).await?)
         }
         Some(_) | None => None,
     };
@@ -118,25 +125,29 @@ async fn whole(ctx: &WorkflowContext, update: &Update<'_>, changes: &mut Tempora
         Some(spec) => crate::canary::form(ctx, spec, changes).await?,
         None => Vec::new(),
     };
-    let pools = in_order(changes.hold_still(ctx, &update.terms.left_paused).await?, &waves);
-    under_watch(ctx, update, &pools, hops_and_pools(ctx, update, (&pools, &waves), changes, agreed)).await
+    let pools = in_order(changes.pause_for_update(ctx, &update.terms.left_paused).await?, &waves);
+    with_deadline_alarm(ctx, update, &pools, hops_and_pools(ctx, update, (&pools, &waves), changes, agreed)).await
 }
 
 /// What is left of an update that was stopped with the control plane at its target: the pools that are still paused.
-async fn rest(ctx: &WorkflowContext, update: &Update<'_>, changes: &mut TemporaryChanges) -> WorkflowResult<Done> {
+async fn finish_paused_pools(
+    ctx: &WorkflowContext,
+    update: &UpdateRun<'_>,
+    changes: &mut TemporaryChanges,
+) -> WorkflowResult<UpdateOutcome> {
     ctx.status("finding the pools that are still behind");
     let waves = ctx.run(FindLeftWaves {}).await?;
     let pools = in_order(changes.take_over(ctx, ctx.run(ListPools {}).await?)?, &waves);
-    under_watch(ctx, update, &pools, rest_of_pools(ctx, update, (&pools, &waves), changes)).await
+    with_deadline_alarm(ctx, update, &pools, rest_of_pools(ctx, update, (&pools, &waves), changes)).await
 }
 
 /// Does the work while the deadlines of paused pools are watched, if they are to be.
-async fn under_watch(
+async fn with_deadline_alarm(
     ctx: &WorkflowContext,
-    update: &Update<'_>,
+    update: &UpdateRun<'_>,
     pools: &[PoolState],
-    work: impl Future<Output = WorkflowResult<Done>>,
-) -> WorkflowResult<Done> {
+    work: impl Future<Output = WorkflowResult<UpdateOutcome>>,
+) -> WorkflowResult<UpdateOutcome> {
     if !update.terms.deadlines {
         return work.await;
     }
@@ -153,39 +164,39 @@ async fn under_watch(
 
 async fn hops_and_pools(
     ctx: &WorkflowContext,
-    update: &Update<'_>,
+    update: &UpdateRun<'_>,
     (pools, waves): (&[PoolState], &[Wave]),
     changes: &mut TemporaryChanges,
-    mut agreed: Option<Agreed>,
-) -> WorkflowResult<Done> {
+    mut agreed: Option<FirstHopApproval>,
+) -> WorkflowResult<UpdateOutcome> {
     let mut through: Vec<Release> = Vec::new();
     for (number, target) in (1..).zip(update.hops) {
         through.push(hop::hop(ctx, update, &hop_name(number), target, agreed.take()).await?);
     }
     for pool in pools {
         rollout::release(ctx, update.terms, pool, changes).await?;
-        prove_wave(ctx, update, waves, &pool.name).await?;
+        verify_wave(ctx, update, waves, &pool.name).await?;
     }
     crate::canary::dissolve(ctx, waves, changes).await?;
-    let evidence = prove(ctx, through.last().unwrap_or(update.from), changes).await?;
-    Ok(Done { through, pools: without_waves(pools, waves), evidence })
+    let evidence = verify(ctx, through.last().unwrap_or(update.from), changes).await?;
+    Ok(UpdateOutcome { through, pools: without_waves(pools, waves), evidence })
 }
 
 async fn rest_of_pools(
     ctx: &WorkflowContext,
-    update: &Update<'_>,
+    update: &UpdateRun<'_>,
     (pools, waves): (&[PoolState], &[Wave]),
     changes: &mut TemporaryChanges,
-) -> WorkflowResult<Done> {
+) -> WorkflowResult<UpdateOutcome> {
     // A wave that had failed is watched once more before the others follow it.
     for wave in waves.iter().filter(|wave| pools.iter().all(|pool| pool.name != wave.pool)) {
-        prove_wave(ctx, update, waves, &wave.pool).await?;
+        verify_wave(ctx, update, waves, &wave.pool).await?;
     }
     // Nothing is changed before the first pool may go: its gate, its window and the cluster's health come first.
     let mut approval: Option<Approval> = None;
     if let Some(first) = pools.first() {
         approval = Some(rollout::ready_to_release(ctx, update.terms, first).await?);
-        changes.hold_health_checks_of_rollout(ctx).await?;
+        changes.pause_health_checks_for_rollout(ctx).await?;
     }
     crate::canary::take_over(ctx, waves, changes).await?;
     for pool in pools {
@@ -193,18 +204,18 @@ async fn rest_of_pools(
             Some(approval) => approval,
             None => rollout::ready_to_release(ctx, update.terms, pool).await?,
         };
-        rollout::let_go(ctx, pool, &pool.rolled_out, &approval, changes).await?;
-        prove_wave(ctx, update, waves, &pool.name).await?;
+        rollout::unpause(ctx, pool, &pool.rolled_out, &approval, changes).await?;
+        verify_wave(ctx, update, waves, &pool.name).await?;
     }
     crate::canary::dissolve(ctx, waves, changes).await?;
-    let evidence = prove(ctx, update.from, changes).await?;
-    Ok(Done { through: Vec::new(), pools: without_waves(pools, waves), evidence })
+    let evidence = verify(ctx, update.from, changes).await?;
+    Ok(UpdateOutcome { through: Vec::new(), pools: without_waves(pools, waves), evidence })
 }
 
 /// Watches the canary wave that a pool was made for, if it was.
-async fn prove_wave(ctx: &WorkflowContext, update: &Update<'_>, waves: &[Wave], pool: &PoolName) -> WorkflowResult<()> {
+async fn verify_wave(ctx: &WorkflowContext, update: &UpdateRun<'_>, waves: &[Wave], pool: &PoolName) -> WorkflowResult<()> {
     match (&update.terms.canary, waves.iter().find(|wave| wave.pool == *pool)) {
-        (Some(spec), Some(wave)) => crate::canary::prove(ctx, wave, spec).await,
+        (Some(spec), Some(wave)) => crate::canary::verify(ctx, wave, spec).await,
         (Some(_) | None, _) => Ok(()),
     }
 }
@@ -215,7 +226,7 @@ fn without_waves(pools: &[PoolState], waves: &[Wave]) -> Vec<PoolName> {
 }
 
 /// Lets the health checks go on, and proves that all of the cluster is at the release.
-async fn prove(ctx: &WorkflowContext, release: &Release, changes: &mut TemporaryChanges) -> WorkflowResult<Vec<String>> {
+async fn verify(ctx: &WorkflowContext, release: &Release, changes: &mut TemporaryChanges) -> WorkflowResult<Vec<String>> {
     changes.resume_health_checks(ctx).await?;
     let last = FinalVerification { release: release.clone() };
     let verify = |_| ctx.run(last.clone()).timeout(HEALTH_LIMIT).retry(WAIT_RETRIES);

@@ -7,7 +7,7 @@ use windlass_activities::update::pool::{AwaitPool, PoolState, ReleasePool};
 use windlass_cluster::{PoolName, RenderedConfig};
 use windlass_engine::{Approval, Gate, WorkflowContext, WorkflowResult};
 
-use crate::duration::in_words;
+use crate::duration::format_duration;
 use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::TemporaryChanges;
@@ -28,7 +28,7 @@ pub(super) async fn release(
     changes: &mut TemporaryChanges,
 ) -> WorkflowResult<()> {
     let approval = ready_to_release(ctx, terms, pool).await?;
-    let_go(ctx, pool, &pool.target, &approval, changes).await
+    unpause(ctx, pool, &pool.target, &approval, changes).await
 }
 
 /// Asks a person, waits for a window that the pool fits, and for the cluster's health.
@@ -44,17 +44,17 @@ pub(super) async fn ready_to_release(ctx: &WorkflowContext, terms: &Terms, pool:
     let about = Duration::from_secs(spread.p50_seconds);
     // With windows a person decides first, in daylight; the window and the cluster's health come last, right before the act.
     if terms.windows.is_some() {
-        let approval = ask(ctx, pool, about, " in the next maintenance window that is long enough").await?;
+        let approval = request_approval(ctx, pool, about, " in the next maintenance window that is long enough").await?;
         ready(ctx, terms, &step).await?;
         Ok(approval)
     } else {
         ready(ctx, terms, &step).await?;
-        ask(ctx, pool, about, "").await
+        request_approval(ctx, pool, about, "").await
     }
 }
 
 /// Unpauses a pool, and waits until its nodes have another configuration than the one that they had.
-pub(super) async fn let_go(
+pub(super) async fn unpause(
     ctx: &WorkflowContext,
     pool: &PoolState,
     was: &RenderedConfig,
@@ -62,7 +62,7 @@ pub(super) async fn let_go(
     changes: &mut TemporaryChanges,
 ) -> WorkflowResult<()> {
     ctx.run(ReleasePool { pool: pool.name.clone(), was: was.clone() }).approved(approval).await?;
-    changes.let_go(ctx, &pool.name);
+    changes.mark_pool_released(ctx, &pool.name);
     let wait = AwaitPool { pool: pool.name.clone(), was: Some(was.clone()) };
     let limit = NODE_LIMIT * pool.nodes.max(1) + POOL_MARGIN;
     retry_or_ask(ctx, &format!("rollout-{}", pool.name), |_| ctx.run(wait.clone()).timeout(limit).retry(WAIT_RETRIES))
@@ -71,7 +71,7 @@ pub(super) async fn let_go(
 }
 
 /// A paused pool is forgotten easily and gets no updates; letting it go reboots every node. So a person is asked each time.
-async fn ask(ctx: &WorkflowContext, pool: &PoolState, about: Duration, when: &str) -> WorkflowResult<Approval> {
+async fn request_approval(ctx: &WorkflowContext, pool: &PoolState, about: Duration, when: &str) -> WorkflowResult<Approval> {
     let PoolState { name, nodes, max_unavailable, .. } = pool;
     let its_nodes = if *nodes == 1 {
         "Its node drains and reboots".to_owned()
@@ -90,7 +90,7 @@ async fn ask(ctx: &WorkflowContext, pool: &PoolState, about: Duration, when: &st
     };
     let question = format!(
         "Unpause pool {name}?\n{its_nodes}; this takes about {}.\n{hang}Approve to start{when}. Rejecting ends the run; the pool stays paused.",
-        in_words(about)
+        format_duration(about)
     );
     ctx.gate(Gate::new(release_gate(name), question)).await
 }

@@ -12,7 +12,7 @@ use windlass_activities::network::tunnels::CheckTunnels;
 use windlass_activities::update::verify::CheckHealth;
 use windlass_engine::{Gate, WorkflowError, WorkflowResult};
 
-use super::Exchange;
+use super::MigrationRun;
 use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::TemporaryChanges;
 
@@ -31,9 +31,9 @@ const LEFTOVER_GATE: &str = "take-back-migration";
 /// The gate before policies of the hosts' network are deleted.
 const POLICIES_GATE: &str = "delete-host-policies";
 
-impl Exchange<'_> {
+impl MigrationRun<'_> {
     /// Looks at everything that would stop the migration half way, and waits until the cluster is well.
-    pub(crate) async fn look(&mut self) -> WorkflowResult<MigrationReport> {
+    pub(crate) async fn preflight(&mut self) -> WorkflowResult<MigrationReport> {
         let report = self.check().await?;
         let limit = Duration::from_secs(self.input.health_seconds.unwrap_or(HEALTH_SECONDS));
         self.ctx.run(CheckHealth { before_hop: false }).timeout(limit).await?;
@@ -54,17 +54,17 @@ impl Exchange<'_> {
         };
         let report = ctx.run(check).await?;
         self.nodes = report.pools.iter().map(|pool| pool.nodes).sum();
-        refuse(&[report.blockers.clone(), self.login_troubles().await?, self.tunnel_troubles().await?].concat())?;
+        refuse(&[report.blockers.clone(), self.login_blockers().await?, self.tunnel_blockers().await?].concat())?;
         Ok(report)
     }
 
     /// Whether the hosts can be told that are still to reboot.
     pub(super) async fn check_logins(&self) -> WorkflowResult<()> {
-        refuse(&self.login_troubles().await?)
+        refuse(&self.login_blockers().await?)
     }
 
     /// Which hosts could not be told to reboot: once the network is switched, it is too late to let anybody in.
-    async fn login_troubles(&self) -> WorkflowResult<Vec<String>> {
+    async fn login_blockers(&self) -> WorkflowResult<Vec<String>> {
         let found = match &self.input.reboot_by {
             RebootWay::Daemon => return Ok(Vec::new()),
             RebootWay::Ssh { user } => self.ctx.run(CheckLogins { user: user.clone() }).timeout(LOGINS_LIMIT).await?,
@@ -74,7 +74,7 @@ impl Exchange<'_> {
     }
 
     /// Whether the cloud keeps the new plugin's tunnels from the nodes, where one is known.
-    async fn tunnel_troubles(&self) -> WorkflowResult<Vec<String>> {
+    async fn tunnel_blockers(&self) -> WorkflowResult<Vec<String>> {
         let Some(cloud) = self.cloud.clone().filter(|_| self.to == NetworkPlugin::OvnKubernetes) else { return Ok(Vec::new()) };
         if !self.ctx.patched("tunnels-looked-at") {
             return Ok(Vec::new());
@@ -153,7 +153,7 @@ impl Exchange<'_> {
         );
         ctx.gate(Gate::new(LEFTOVER_GATE, question)).await?;
         self.first_window().await?;
-        changes.hold_health_checks(ctx).await?;
+        changes.pause_health_checks_for_reboot(ctx).await?;
         ctx.status("cancelling the earlier migration");
         let pools = self.pools().await?;
         let end = EndMigration { applied: self.from };

@@ -10,7 +10,7 @@ use windlass_activities::update::pool::{PausePool, PoolState, ReleasePool, Retur
 use windlass_engine::{Gate, WorkflowError, WorkflowResult};
 
 use super::prepare::{FIRST_NODE_P90, PREPARE_GATE};
-use super::{Exchange, OWED};
+use super::{MigrationRun, UNFINISHED_KEY};
 use crate::declaration::{Activities, cards};
 use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::TemporaryChanges;
@@ -21,26 +21,26 @@ pub(super) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards![Pa
 const ADVICE: &str =
     "To continue (unpaused before the switch, its nodes lose their network): windlass adopt-procedure ovn-to-sdn";
 
-impl Exchange<'_> {
+impl MigrationRun<'_> {
     /// Runs of earlier builds replay in the order of the way there, and are stopped before they request it.
-    pub(super) fn is_way_back(&self) -> bool {
+    pub(super) fn is_rollback(&self) -> bool {
         self.to.is_prepared_after_switch() && self.ctx.patched("pools-paused-for-the-way-back")
     }
 
-    pub(super) async fn go_back(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
+    pub(super) async fn roll_back(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
         let approval = self.ask_to_switch("nothing was changed yet").await?;
         self.outage_window(|| self.healthy("in-window")).await?;
-        changes.hold_health_checks(self.ctx).await?;
+        changes.pause_health_checks_for_reboot(self.ctx).await?;
         self.ctx.status("pausing all pools");
         let pools = self.pools().await?;
         changes.pause_pools(self.ctx, &pools, ADVICE).await?;
-        self.owe()?;
+        self.record_unfinished()?;
         // The new configuration is rendered up to a minute after the request, and a pool looks safe to unpause until then.
         changes.keep_pools(true);
-        let requested = self.ctx.run(self.wish()).await;
+        let requested = self.ctx.run(self.prepare_request()).await;
         if matches!(&requested, Err(WorkflowError::Activity { error, .. }) if error.code == POOL_NOT_PAUSED) {
             changes.keep_pools(false);
-            self.ctx.give_back(OWED);
+            self.ctx.give_back(UNFINISHED_KEY);
         }
         requested?;
         self.applied(self.from, Some(self.to), "accepted").await?;
@@ -52,7 +52,7 @@ impl Exchange<'_> {
     }
 
     /// Continues from a step that someone else reached.
-    pub(super) async fn continue_back(&mut self, found: &Inferred, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
+    pub(super) async fn continue_rollback(&mut self, found: &Inferred, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
         let paused: Vec<PoolState> = found.unrendered.iter().chain(&found.rendered).filter(|pool| pool.paused).cloned().collect();
         changes.keep_pools(true);
         changes.pause_pools(self.ctx, &paused, ADVICE).await?;
@@ -64,7 +64,7 @@ impl Exchange<'_> {
             self.rebooted(&boots).await?;
         } else if found.step == Some(Step::Switched) {
             self.check_logins().await?;
-            let boots = self.tell_all(found.left.clone()).await?;
+            let boots = self.request_reboots(found.left.clone()).await?;
             self.rebooted(&boots).await?;
         }
         self.unpause(&paused, changes).await?;
@@ -96,7 +96,7 @@ impl Exchange<'_> {
         for pool in pools {
             let release = ReleasePool { pool: pool.name.clone(), was: pool.rolled_out.clone() };
             retry_or_ask(ctx, &format!("unpause-{}", pool.name), |_| ctx.run(release.clone()).approved(&approval)).await?;
-            changes.let_go(ctx, &pool.name);
+            changes.mark_pool_released(ctx, &pool.name);
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Plan files on disk, and the key that signs them. What a plan file is: `workflows/src/plan_file.rs`.
+//! Plan files on disk, and the key that signs them. What a plan file is: `workflows/src/plan/file.rs`.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read as _, Write as _};

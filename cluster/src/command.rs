@@ -10,7 +10,6 @@ use tokio::process::Command;
 use windlass_engine::ActivityError;
 
 use crate::error::Failure;
-use crate::exec::Ended;
 use crate::shell;
 
 /// A release image is some hundred megabytes away at worst, a cloud's answers are seconds away.
@@ -94,6 +93,25 @@ pub async fn make_private(directory: &Path) -> Result<(), ActivityError> {
     builder.create(directory).await.map_err(|error| {
         ActivityError::permanent("unwritable-directory", format!("directory {} can't be created: {error}", directory.display()))
     })
+}
+
+/// A command that ended.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Ended {
+    /// What it wrote to standard output.
+    pub stdout: Vec<u8>,
+    /// What it wrote to standard error.
+    pub stderr: Vec<u8>,
+    /// Its exit code.
+    pub code: i32,
+}
+
+impl Ended {
+    /// What it said, for people: standard error, else standard output.
+    pub fn in_words(&self) -> String {
+        let said = if self.stderr.is_empty() { &self.stdout } else { &self.stderr };
+        String::from_utf8_lossy(said).trim().to_owned()
+    }
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! Text files in the encodings in which people save them.
 
+use std::io::Read as _;
+
 use encoding_rs::UTF_8;
 
 /// A file that is not text in UTF-8, nor in UTF-16 with a byte-order mark.
@@ -25,6 +27,19 @@ pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
         return Err(NotText::Encoding { line });
     }
     if text.contains('\0') { Err(NotText::Zeros) } else { Ok(text.into_owned()) }
+}
+
+/// The one value in a file, without the line end that `oc whoami -t > token` and editors add.
+pub fn read_secret(path: &str, what: &str) -> Result<String, String> {
+    const LARGEST: u64 = 64 * 1024;
+    let unreadable = |cause: String| format!("the {what} file {path} cannot be read: {cause}");
+    let mut bytes = Vec::new();
+    let read = std::fs::File::open(path).and_then(|file| file.take(LARGEST).read_to_end(&mut bytes));
+    read.map_err(|error| unreadable(error.to_string()))?;
+    match decode(&bytes).map_err(|error| unreadable(error.to_string()))?.trim() {
+        "" => Err(format!("the {what} file {path} is empty")),
+        value => Ok(value.to_owned()),
+    }
 }
 
 #[cfg(test)]

@@ -12,8 +12,9 @@ use kube::core::Status as Refusal;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use crate::client::Cluster;
+use crate::command::Ended;
+use crate::connect::error::{root_cause, sending_failed};
 use crate::error::{Call, CallError, Failure};
-use crate::transport::{root_cause, sending_failed};
 
 /// A command to be run in a container.
 #[derive(Clone, Copy, Debug)]
@@ -37,29 +38,10 @@ pub struct Exec<'a> {
 /// What a command is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Purpose {
-    /// It changes nothing: it may be repeated, and needs no lease.
+    /// It changes nothing: it may be repeated. Only known read-only commands skip the lease check.
     Look,
     /// It changes something: when its end is not heard, it is not known whether it did.
     Act,
-}
-
-/// A command that ended.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Ended {
-    /// What it wrote to standard output.
-    pub stdout: Vec<u8>,
-    /// What it wrote to standard error.
-    pub stderr: Vec<u8>,
-    /// Its exit code.
-    pub code: i32,
-}
-
-impl Ended {
-    /// What it said, for people: standard error, else standard output.
-    pub fn in_words(&self) -> String {
-        let said = if self.stderr.is_empty() { &self.stdout } else { &self.stderr };
-        String::from_utf8_lossy(said).trim().to_owned()
-    }
 }
 
 impl Cluster {
@@ -78,23 +60,38 @@ impl Cluster {
     ///
     /// # Errors
     /// As [`Cluster::exec`]; what could not be written there is `Unreadable`.
-    pub async fn exec_into(&self, exec: &Exec<'_>, stdout: &mut (dyn AsyncWrite + Send + Unpin)) -> Result<Ended, CallError> {
-        let client = self.link.client().borrow().clone();
-        // On the heap: every step that runs a command would carry the whole of it in its own state.
-        let running = Box::pin(async { tokio::time::timeout(exec.limit, exec.run(client, stdout)).await });
-        let outcome = self.past_fence(exec.call(), async { running.await.unwrap_or(Err(Failure::TimedOut(exec.limit))) }).await;
-        if outcome.as_ref().is_err_and(CallError::is_unauthorized) {
-            self.renew_login().await;
-        }
-        outcome
+    pub fn exec_into<'a>(
+        &'a self,
+        exec: &'a Exec<'a>,
+        stdout: &'a mut (dyn AsyncWrite + Send + Unpin),
+    ) -> BoxFuture<'a, Result<Ended, CallError>> {
+        Box::pin(async move {
+            let client = self.link.client().borrow().clone();
+            let running = Box::pin(async {
+                let outcome = tokio::time::timeout(exec.limit, exec.run(client, stdout)).await;
+                outcome.unwrap_or(Err(Failure::TimedOut(exec.limit)))
+            });
+            let outcome = self.fenced(exec.call(), Some(exec.words), running).await;
+            if outcome.as_ref().is_err_and(CallError::is_unauthorized) {
+                self.renew_login().await;
+            }
+            outcome
+        })
     }
 
-    /// Does what a call stands for, in its turn and if the fence lets it pass.
-    pub(crate) async fn past_fence<T>(&self, call: Call, deed: impl Future<Output = Result<T, Failure>>) -> Result<T, CallError> {
+    /// Runs an operation under the rate limit and the fence. If it is a `command`, it counts as a
+    /// write unless it is known to be read-only, whatever the caller declared.
+    pub(crate) async fn fenced<T>(
+        &self,
+        call: Call,
+        command: Option<&[&str]>,
+        operation: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, CallError> {
         let client = self.link.client().borrow().clone();
         self.link.admit_turn().await;
-        let passage = self.link.admit(&client, &call).await?;
-        let outcome = self.link.judged(&client, &call, deed.await).await;
+        let may_write = call.is_write() || !command.is_none_or(is_read_only);
+        let passage = if may_write { self.link.admit_write(&client, &call).await? } else { None };
+        let outcome = self.link.judged(&client, &call, operation.await).await;
         if let Some(passage) = passage {
             passage.end(&outcome);
         }
@@ -178,4 +175,53 @@ fn refused(error: &kube::Error) -> Failure {
         return Failure::Answered { status: Box::new(Refusal::clone(status)), retry_after: None };
     }
     sending_failed(error)
+}
+
+/// The commands that may run without the lease.
+fn is_read_only(words: &[&str]) -> bool {
+    matches!(
+        words.strip_prefix(&["chroot", "/rootfs"]).unwrap_or(words),
+        ["cat" | "ls" | "test", ..]
+            | ["hostname", "-I"]
+            | ["ip", "-o", "addr"]
+            | ["systemctl", "show", ..]
+            | ["ovn-appctl", "-t", _, "cluster/status" | "ovsdb-server/get-db-storage-status", _]
+            | ["ovsdb-client", "--no-leader-only", _, "backup", _, _]
+            | ["ovsdb-tool", "db-local-address", _]
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::hosts::ssh::Ssh;
+    use crate::lease::fence::Fence;
+    use crate::testing::Server;
+
+    /// Catches: the fence trusts the purpose that a caller declares.
+    #[tokio::test]
+    async fn only_read_only_commands_are_sent_without_the_lease() {
+        let server = Server::healthy();
+        let cluster = server.cluster().await;
+        cluster.link.guard(Fence::new(cluster.id().clone(), "former holder".to_owned(), 1));
+        let is_fenced = async |words: &[&str]| {
+            let exec = Exec {
+                namespace: "default",
+                pod: "pod",
+                container: "main",
+                words,
+                purpose: Purpose::Look,
+                limit: Duration::from_secs(5),
+                most_bytes: 1024,
+            };
+            matches!(cluster.exec(&exec).await.unwrap_err().failure, Failure::Fenced(_))
+        };
+        assert!(is_fenced(&["mv", "a", "b"]).await);
+        assert!(is_fenced(&["chroot", "/rootfs", "systemctl", "reboot"]).await);
+        assert!(!is_fenced(&["chroot", "/rootfs", "cat", "/proc/stat"]).await);
+
+        let ssh = Ssh::new(&cluster, "192.0.2.1".parse().unwrap(), "root").unwrap();
+        assert!(ssh.command(&["mv", "a", "b"], Purpose::Look).await.is_err());
+        assert!(server.writes().is_empty());
+    }
 }

@@ -2,16 +2,48 @@
 //!
 //! A [`Cluster`] is an API client bound to one cluster id, with a rate limit, a deadline on each
 //! call, and one set of watches that all waits share. [`views`] are the typed objects that it reads.
+//!
+//! # The fence
+//!
+//! After [`lease::take`], every write through a [`Cluster`] first checks that the lease is still
+//! ours: API writes, commands in pods and over ssh, and OpenStack calls.
+//!
+//! ```
+//! # use windlass_cluster::{Cluster, Patch, views::Node};
+//! async fn write(cluster: &Cluster, patch: &Patch) {
+//!     let _ = cluster.patch::<Node>(None, "worker-0", patch).await;
+//! }
+//! ```
+//!
+//! The unfenced calls, which the lease itself needs, are private to this crate:
+//!
+//! ```compile_fail,E0624
+//! # use windlass_cluster::{Cluster, Patch, views::Node};
+//! async fn write(cluster: &Cluster, patch: &Patch) {
+//!     let _ = cluster.patch_unfenced::<Node>(None, "worker-0", patch).await;
+//! }
+//! ```
+//!
+//! So is the transport, which holds the raw client and the fence:
+//!
+//! ```compile_fail,E0616
+//! fn bypass(cluster: &windlass_cluster::Cluster) {
+//!     let _ = &cluster.link;
+//! }
+//! ```
 
+mod api;
 mod client;
 pub mod command;
 mod connect;
 pub mod copies;
-pub mod dynamic;
+mod dynamic;
 pub mod encoding;
 mod error;
 pub mod exec;
+mod external;
 pub mod hosts;
+pub mod http_get;
 mod ids;
 pub mod lease;
 mod limiter;
@@ -26,13 +58,16 @@ mod snapshot;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod text;
-pub mod transport;
+mod transport;
 pub mod views;
 mod watches;
 
-pub use client::{Cluster, FIELD_MANAGER, Patch, Query, Settings};
-pub use connect::{ConnectError, Connection};
+pub use api::{FIELD_MANAGER, Patch, Query};
+pub use client::{Cluster, Settings};
+pub use connect::error::ConnectError;
+pub use connect::kubeconfig::Connection;
 pub use error::{Call, CallError, Failure, classify};
+pub use external::ExternalTransport;
 pub use ids::{Channel, ClusterId, HealthCheckName, NodeName, PoolName, RenderedConfig, ServerId};
 pub use limiter::CallBudget;
 pub use name::cluster_name;

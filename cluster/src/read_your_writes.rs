@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
+use kube::core::ObjectMeta;
+
 use crate::snapshot::{Objects, Snapshot};
 use crate::views::{ClusterVersion, MachineConfigPool, View};
 
 /// The newest generation of each object that a single call has brought.
 #[derive(Debug, Default)]
-pub struct Floor {
+pub(crate) struct Floor {
     seen: Mutex<BTreeMap<(String, String), Generation>>,
 }
 
@@ -20,17 +22,17 @@ struct Generation {
 }
 
 impl Generation {
-    fn of<K: View>(object: &K) -> Self {
-        Self { uid: object.uid_text().to_owned(), number: object.generation() }
+    fn of(metadata: &ObjectMeta) -> Self {
+        Self { uid: metadata.uid.clone().unwrap_or_default(), number: metadata.generation.unwrap_or_default() }
     }
 }
 
 impl Floor {
     /// Takes note of an object that a single call has brought.
-    pub fn note<K: View>(&self, object: &K) {
+    pub(crate) fn note(&self, plural: &str, metadata: &ObjectMeta) {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = (K::plural(&()).into_owned(), object.name().to_owned());
-        let now = Generation::of(object);
+        let key = (plural.to_owned(), metadata.name.clone().unwrap_or_default());
+        let now = Generation::of(metadata);
         match seen.get_mut(&key) {
             Some(known) if known.uid == now.uid => known.number = known.number.max(now.number),
             Some(known) => *known = now,
@@ -39,7 +41,7 @@ impl Floor {
     }
 
     /// Whether a picture is at least as new as everything that single calls have brought.
-    pub fn is_reached(&self, snapshot: &Snapshot) -> bool {
+    pub(crate) fn is_reached(&self, snapshot: &Snapshot) -> bool {
         self.covers::<ClusterVersion>(&snapshot.versions) && self.covers::<MachineConfigPool>(&snapshot.pools)
     }
 
@@ -67,7 +69,7 @@ mod tests {
             let mut written = snapshot.pool(&"worker".into()).unwrap().clone();
             written.metadata.uid = Some(uid.to_owned());
             written.metadata.generation = Some(generation);
-            floor.note(&written);
+            floor.note(MachineConfigPool::RESOURCE.plural, &written.metadata);
             assert_eq!(floor.is_reached(&snapshot), expect);
         };
         check("1", 1, true);

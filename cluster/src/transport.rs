@@ -8,50 +8,38 @@ use http::{HeaderMap, Request, StatusCode, header};
 use http_body_util::BodyExt as _;
 use kube::Client;
 use kube::core::Status;
-use tokio::sync::{Semaphore, watch};
+use kube::core::params::GetParams;
+use tokio::sync::watch;
 use windlass_engine::{Clock, Timestamp};
 
-use crate::connect::login::LoginError;
-use crate::connect::refusal::Refusals;
-use crate::connect::{Connection, certificate};
+use crate::connect::error::{root_cause, sending_failed};
+use crate::connect::kubeconfig::Connection;
+use crate::connect::refusal::{Refusals, is_ready, not_ready};
 use crate::error::{Call, CallError, Failure};
-use crate::hosts::Hosts;
-use crate::lease::Holder;
 use crate::lease::fence::{Fence, Passage};
+use crate::lease::{self, Holder};
 use crate::limiter::Limiter;
 use crate::read_your_writes::Floor;
 use crate::server_time::ServerTime;
+use crate::views::{Lease, View};
 
 /// How long one call may take. A healthy server answers in milliseconds; one that goes through a leader change needs
 /// a few seconds; the server itself gives up after a minute.
 pub(crate) const CALL_LIMIT: Duration = Duration::from_secs(30);
 
-/// A jump host lets ten unfinished logins wait (`MaxStartups` of OpenSSH) and refuses some of those beyond.
-pub(crate) const MOST_LOGINS: usize = 8;
-
-/// Where the client came from, and so how to get a fresh one when the login ends.
-pub enum Source {
-    /// A kubeconfig that can be read again.
-    Kubeconfig(Connection),
-    /// Handed in ready-made.
-    Given,
-}
-
 /// Is told of calls.
 type Listener = Box<dyn Fn(&Call) + Send + Sync>;
 
 /// The link to one API server.
-pub struct Link {
-    pub source: Source,
+pub(crate) struct Link {
+    /// Read again when the login expires; `None` for a ready-made client.
+    pub(crate) kubeconfig: Option<Connection>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) time: ServerTime,
     pub(crate) floor: Floor,
     /// The server's address.
-    pub address: String,
-    pub proxy: Option<http::Uri>,
-    pub(crate) hosts: Hosts,
-    /// Logins at hosts that may be under way at a time.
-    pub(crate) logins: Semaphore,
+    pub(crate) address: String,
+    pub(crate) proxy: Option<http::Uri>,
     client: watch::Sender<Client>,
     limiter: Limiter,
     login_ended: Mutex<Option<LoginEnded>>,
@@ -72,16 +60,14 @@ pub(crate) struct LoginEnded {
 }
 
 impl Link {
-    pub(crate) fn new(source: Source, client: Client, limiter: Limiter, clock: Arc<dyn Clock>) -> Self {
+    pub(crate) fn new(kubeconfig: Option<Connection>, client: Client, limiter: Limiter, clock: Arc<dyn Clock>) -> Self {
         Self {
-            source,
+            kubeconfig,
             clock,
             time: ServerTime::default(),
             floor: Floor::default(),
             address: "memory://".to_owned(),
             proxy: None,
-            hosts: Hosts::default(),
-            logins: Semaphore::new(MOST_LOGINS),
             client: watch::Sender::new(client),
             limiter,
             login_ended: Mutex::new(None),
@@ -93,7 +79,7 @@ impl Link {
     }
 
     /// The client of the moment, for watches; the receiver tells when there is another one.
-    pub fn client(&self) -> watch::Receiver<Client> {
+    pub(crate) fn client(&self) -> watch::Receiver<Client> {
         self.client.subscribe()
     }
 
@@ -136,7 +122,7 @@ impl Link {
     }
 
     /// Makes one call and returns the body of its answer. Behind a fence, a write that may not be made is not sent.
-    pub async fn exchange(&self, call: Call, request: Request<Vec<u8>>) -> Result<Vec<u8>, CallError> {
+    pub(crate) async fn exchange(&self, call: Call, request: Request<Vec<u8>>) -> Result<Vec<u8>, CallError> {
         let client = self.client.borrow().clone();
         // Its turn comes first: between the look at the lease and the sending there must be no waiting.
         self.limiter.admit().await;
@@ -165,11 +151,38 @@ impl Link {
         if !call.is_write() || call.is_review() {
             return Ok(None);
         }
+        self.admit_write(client, call).await
+    }
+
+    /// Checks the lease, whatever the verb of the call.
+    pub(crate) async fn admit_write(&self, client: &Client, call: &Call) -> Result<Option<Passage>, CallError> {
         let fence = self.fence.read().unwrap_or_else(PoisonError::into_inner).clone();
-        match fence {
-            Some(fence) => fence.admit(self, client, call).await.map(Some),
-            None => Ok(None),
+        let Some(fence) = fence else { return Ok(None) };
+        let read_lease = || read_alone::<Lease>(self, Some(client.clone()), Some(lease::NAMESPACE), lease::NAME);
+        fence.admit(call, self.clock.as_ref(), &self.time, read_lease).await.map(Some)
+    }
+
+    /// Takes note of how a call ended, and makes of a refusal that will pass what it is: a server that is not ready.
+    pub(crate) async fn judged<T>(&self, client: &Client, call: &Call, outcome: Result<T, Failure>) -> Result<T, Failure> {
+        match outcome {
+            Err(Failure::Answered { status, .. }) if status.code == 403 && !self.refuses(client, call).await => Err(not_ready()),
+            Ok(answer) => {
+                self.refusals.note_granted(call);
+                Ok(answer)
+            }
+            Err(failure) => {
+                if matches!(failure, Failure::NotSent(_) | Failure::Lost(_)) {
+                    self.refusals.note_away(self.clock.now());
+                }
+                Err(failure)
+            }
         }
+    }
+
+    /// Whether a permission is missing, after the server answered 403.
+    pub(crate) async fn refuses(&self, client: &Client, call: &Call) -> bool {
+        let ready = is_ready(client).await;
+        self.refusals.is_final(call, ready, self.clock.now())
     }
 
     /// Boxed, because each activity has several of these futures inside its own.
@@ -205,39 +218,6 @@ async fn answer_to(client: Client, request: Request<Vec<u8>>) -> Result<(StatusC
     Ok((parts.status, parts.headers, body.to_bytes().to_vec()))
 }
 
-/// Tells a connection that never came about from one that broke: only the former has certainly done nothing.
-pub(crate) fn sending_failed(error: &kube::Error) -> Failure {
-    if let Some(login) = LoginError::behind(error) {
-        return Failure::NoCredentials(login.to_string());
-    }
-    let mut cause: Option<&(dyn std::error::Error + 'static)> = Some(error);
-    while let Some(error) = cause {
-        let refused = error
-            .downcast_ref::<hyper_util::client::legacy::Error>()
-            .is_some_and(hyper_util::client::legacy::Error::is_connect)
-            || error.downcast_ref::<std::io::Error>().is_some_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused);
-        if refused {
-            return Failure::NotSent(root_cause(error));
-        }
-        cause = error.source();
-    }
-    Failure::Lost(root_cause(error))
-}
-
-/// The innermost cause is what a person needs: `Connection refused`, `invalid peer certificate`.
-pub fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
-    if let Some(fault) = certificate::fault(error) {
-        return fault;
-    }
-    let mut cause = error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    let text = cause.to_string();
-    // rustls ends one of its messages with an address of its manual.
-    text.split(": https://docs.rs/").next().unwrap_or_default().to_owned()
-}
-
 fn refusal(code: StatusCode, headers: &HeaderMap, body: &[u8]) -> Failure {
     let mut status = serde_json::from_slice::<Status>(body).unwrap_or_else(|_| {
         // Proxies and load balancers answer with a page of their own.
@@ -247,6 +227,48 @@ fn refusal(code: StatusCode, headers: &HeaderMap, body: &[u8]) -> Failure {
     let header = headers.get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
     let detail = status.details.as_ref().map(|details| u64::from(details.retry_after_seconds)).filter(|seconds| *seconds > 0);
     Failure::Answered { status: status.boxed(), retry_after: header.or(detail).map(Duration::from_secs) }
+}
+
+pub(crate) fn call_on<K: View>(verb: &'static str, namespace: Option<&str>, name: Option<&str>) -> Call {
+    K::RESOURCE.call(verb, namespace, name)
+}
+
+/// Reads one object, with a client that is not in place yet if one is given; `None` if it does not exist.
+pub(crate) async fn read_alone<K: View>(
+    link: &Link,
+    candidate: Option<kube::Client>,
+    namespace: Option<&str>,
+    name: &str,
+) -> Result<Option<K>, CallError> {
+    let call = call_on::<K>("get", namespace, Some(name));
+    let request = kube::core::Request::new(K::url_path(&(), namespace)).get(name, &GetParams::default());
+    let request = request.map_err(|error| unreadable(&call, &error))?;
+    match link.exchange_unfenced(candidate, call.clone(), request).await {
+        Ok(body) => ApiResponse::new(call, body)?.parse(K::from_json).map(Some),
+        Err(error) if error.is_not_found() => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+pub(crate) fn unreadable(call: &Call, error: &dyn std::error::Error) -> CallError {
+    CallError { call: call.clone().into(), failure: Failure::Unreadable(error.to_string()) }
+}
+
+/// The body of a successful call.
+pub(crate) struct ApiResponse {
+    call: Call,
+    body: String,
+}
+
+impl ApiResponse {
+    pub(crate) fn new(call: Call, body: Vec<u8>) -> Result<Self, CallError> {
+        let body = String::from_utf8(body).map_err(|error| unreadable(&call, &error))?;
+        Ok(Self { call, body })
+    }
+
+    pub(crate) fn parse<T>(&self, parser: fn(&str) -> serde_json::Result<T>) -> Result<T, CallError> {
+        parser(&self.body).map_err(|error| unreadable(&self.call, &error))
+    }
 }
 
 #[cfg(test)]

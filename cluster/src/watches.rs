@@ -11,13 +11,12 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use windlass_engine::Timestamp;
 
-use crate::client::{call_on, read_alone};
-use crate::connect::login::LoginError;
+use crate::connect::error::{LoginError, root_cause};
 use crate::connect::refusal::NOT_READY;
 use crate::error::LOGIN_ENDED;
 use crate::ids::ClusterId;
 use crate::snapshot::{Objects, Snapshot, Trouble, TroubleSort, WatchState};
-use crate::transport::{Link, root_cause};
+use crate::transport::{Link, call_on, read_alone};
 use crate::views::{ClusterOperator, ClusterVersion, Condition, Conditions as _, MachineConfigPool, Node, View};
 
 /// How often a healthy server is asked whether the watches still follow it: a dropped connection can stay silent for
@@ -332,7 +331,7 @@ async fn check_lag(link: &Link, board: &watch::Sender<Snapshot>) {
 
 async fn bring_back(link: &Link, id: &ClusterId, board: &watch::Sender<Snapshot>) {
     if link.login_ended().is_some() {
-        crate::connect::renew(link, id).await;
+        crate::connect::identity::renew(link, id).await;
         match link.login_ended() {
             None => clear_trouble(board, link),
             Some(ended) => note_renewal(board, ended.note),

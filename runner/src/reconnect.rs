@@ -69,7 +69,7 @@ impl Reconnect<'_> {
     }
 
     async fn report(&self, outage: &mut ApiDowntime, failure: &Failure) {
-        let hosts = look_at_hosts(&self.settings.hosts, &outage.boots).await;
+        let hosts = look_at_hosts(&self.settings.external, &outage.boots).await;
         let state = Some((failure.message.clone(), hosts.clone()));
         if state != outage.reported {
             self.runner.report(RunnerEvent::ApiUnavailable {

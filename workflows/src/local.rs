@@ -1,10 +1,10 @@
 //! What a run does on the machine that drives it: the input of a run is also a program for that machine.
 
 use windlass_activities::network::reboot::RebootWay;
-use windlass_activities::ovn::directory::HostAccess;
 use windlass_activities::update::credentials::CredentialsSpec;
 use windlass_activities::update::health::HealthProbes;
 use windlass_cluster::PlainHttp;
+use windlass_cluster::hosts::HostAccess;
 use windlass_cluster::shell::{join, quote};
 use windlass_engine::Json;
 

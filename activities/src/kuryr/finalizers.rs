@@ -165,7 +165,7 @@ async fn strip<K: View>(cx: &ActivityContext<Cluster>, finalizer: &str) -> Resul
         let count = held.len();
         for (done, (object, patch)) in held.into_iter().enumerate() {
             if done % TOLD_EVERY == 0 {
-                cx.progress(format!("{done} of {count} {} are done", K::plural(&())));
+                cx.progress(format!("{done} of {count} {} are done", K::RESOURCE.plural));
             }
             match cluster.patch::<K>(Some(object.namespace_name()), object.name(), &patch).await {
                 Ok(_) => removed += 1,
@@ -174,7 +174,7 @@ async fn strip<K: View>(cx: &ActivityContext<Cluster>, finalizer: &str) -> Resul
             }
         }
     }
-    let message = format!("{} with {finalizer} keep appearing; find out what creates them, then retry", K::plural(&()));
+    let message = format!("{} with {finalizer} keep appearing; find out what creates them, then retry", K::RESOURCE.plural);
     Err(ActivityError::transient("keep-coming", message))
 }
 
@@ -223,7 +223,7 @@ impl Activity for DeleteGatewayService {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("DELETE {}/{GATEWAY}", <Service as kube::Resource>::url_path(&(), Some(NAMESPACE)))]
+        vec![format!("DELETE {}/{GATEWAY}", Service::RESOURCE.path(Some(NAMESPACE)))]
     }
 
     fn assumed(&self) -> Option<GatewayServiceGone> {

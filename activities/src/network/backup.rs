@@ -4,8 +4,8 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use windlass_cluster::dynamic::Served;
-use windlass_cluster::{Cluster, view};
+use windlass_cluster::Cluster;
+use windlass_cluster::views::{RawClusterNetwork, RawNetworkOperator, Served};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::egress::EgressObjects;
@@ -37,22 +37,6 @@ pub struct NetworkCopy {
     pub evidence: String,
 }
 
-/// An object with everything that it has.
-macro_rules! whole {
-    ($name:ident, $group:literal) => {
-        #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-        #[serde(default)]
-        struct $name {
-            metadata: ObjectMeta,
-            #[serde(flatten)]
-            rest: Map<String, Value>,
-        }
-        view!($name, Cluster, $group, "v1", "Network", "networks");
-    };
-}
-whole!(WholeConfig, "config.openshift.io");
-whole!(WholeOperator, "operator.openshift.io");
-
 impl Activity for BackUpNetwork {
     const NAME: ActivityName = ActivityName::new("back-up-network");
     const EFFECT: Effect = Effect::Observe;
@@ -68,8 +52,8 @@ impl Activity for BackUpNetwork {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NetworkCopy, ActivityError> {
-        let config: WholeConfig = cx.world().must_get(None, CLUSTER).await?;
-        let operator: WholeOperator = cx.world().must_get(None, CLUSTER).await?;
+        let config: RawClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
+        let operator: RawNetworkOperator = cx.world().must_get(None, CLUSTER).await?;
         let is_migrating = operator.rest.get("spec").is_some_and(|spec| spec["migration"].is_object());
         let plugins =
             NetworkPlugin::ALL.into_iter().filter(|plugin| self.egress_of.is_some_and(|old| old == *plugin || is_migrating));

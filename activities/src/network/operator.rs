@@ -5,9 +5,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_cluster::views::{
-    ClusterNetwork, ClusterOperator, Condition, Conditions as _, MachineConfigPool, NetworkOperator, View as _,
+    ClusterNetwork, ClusterOperator, Condition, Conditions as _, MachineConfigPool, NetworkOperator, RawNetworkOperator,
+    View as _,
 };
-use windlass_cluster::{Cluster, Patch, Query, view};
+use windlass_cluster::{Cluster, Patch, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::egress::EgressObjects;
@@ -170,8 +171,8 @@ impl Activity for ConfigurePlugin {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationWished, ActivityError> {
-        let mut found: WholeOperator = cx.world().must_get(None, CLUSTER).await?;
-        let already = contains(&found.spec, &self.patch()["spec"]);
+        let mut found: RawNetworkOperator = cx.world().must_get(None, CLUSTER).await?;
+        let already = contains(found.spec(), &self.patch()["spec"]);
         if !already {
             found = cx.world().patch(None, CLUSTER, &Patch::Merge(self.patch())).await?;
         }
@@ -194,18 +195,9 @@ impl ClusterActivity for ConfigurePlugin {
 
 /// The operator's object with every field that it has.
 async fn whole(cluster: &Cluster) -> Result<Value, ActivityError> {
-    let found: WholeOperator = cluster.must_get(None, CLUSTER).await?;
-    Ok(json!({"metadata": {"generation": found.metadata.generation}, "spec": found.spec}))
+    let found: RawNetworkOperator = cluster.must_get(None, CLUSTER).await?;
+    Ok(json!({"metadata": {"generation": found.metadata.generation}, "spec": found.spec()}))
 }
-
-/// The network operator's object, nothing left out.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-struct WholeOperator {
-    metadata: k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta,
-    spec: Value,
-}
-view!(WholeOperator, Cluster, "operator.openshift.io", "v1", "Network", "networks");
 
 /// Whether an object has all that a merge patch would set.
 fn contains(object: &Value, patch: &Value) -> bool {

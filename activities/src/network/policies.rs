@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use serde_json::json;
+use windlass_cluster::Cluster;
 use windlass_cluster::shell::quote;
-use windlass_cluster::views::{HostInterface, NodeNetworkPolicy, NodeNetworkState, View as _};
-use windlass_cluster::{Cluster, view};
+use windlass_cluster::views::{HostInterface, NodeNetworkPolicy, NodeNetworkState, RawNodeNetworkPolicy, View as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
@@ -91,30 +91,6 @@ pub struct PoliciesCopy {
     pub evidence: String,
 }
 
-/// A policy with everything that it has.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-struct WholePolicy {
-    metadata: k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta,
-    #[serde(flatten)]
-    rest: Map<String, Value>,
-}
-view!(WholePolicy, Cluster, "nmstate.io", "v1", "NodeNetworkConfigurationPolicy", "nodenetworkconfigurationpolicies");
-
-impl WholePolicy {
-    /// Without what only the server sets, so that it can be created anew.
-    fn to_create(&self) -> Value {
-        let mut object = self.rest.clone();
-        object.remove("status");
-        object.insert("apiVersion".to_owned(), json!("nmstate.io/v1"));
-        object.insert("kind".to_owned(), json!("NodeNetworkConfigurationPolicy"));
-        let metadata = &self.metadata;
-        let kept = json!({"name": metadata.name, "labels": metadata.labels, "annotations": metadata.annotations});
-        object.insert("metadata".to_owned(), kept);
-        Value::Object(object)
-    }
-}
-
 impl Activity for BackUpHostPolicies {
     const NAME: ActivityName = ActivityName::new("back-up-host-policies");
     const EFFECT: Effect = Effect::Observe;
@@ -132,7 +108,7 @@ impl Activity for BackUpHostPolicies {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoliciesCopy, ActivityError> {
         let mut items = Vec::new();
         for policy in &self.policies {
-            let found: Option<WholePolicy> = cx.world().get(None, &policy.name).await?;
+            let found: Option<RawNodeNetworkPolicy> = cx.world().get(None, &policy.name).await?;
             items.extend(found.filter(|found| found.uid_text() == policy.uid).map(|found| found.to_create()));
         }
         let text = format!("{:#}\n", json!({"apiVersion": "v1", "kind": "List", "items": items}));
@@ -231,7 +207,7 @@ mod tests {
 
     #[test]
     fn what_carries_the_default_route_is_found_and_what_does_not_is_left() {
-        let policy = |name: &str, interfaces: Value| -> NodeNetworkPolicy {
+        let policy = |name: &str, interfaces: serde_json::Value| -> NodeNetworkPolicy {
             let spec = json!({"desiredState": {"interfaces": interfaces}});
             serde_json::from_value(json!({"metadata": {"name": name, "uid": name}, "spec": spec})).unwrap()
         };
@@ -247,7 +223,7 @@ mod tests {
             ]},
         }}}))
         .unwrap();
-        let check = |interfaces: Value, known: bool, expect: Option<&str>| {
+        let check = |interfaces: serde_json::Value, known: bool, expect: Option<&str>| {
             let states = if known { std::slice::from_ref(&state) } else { &[] };
             let found = in_the_way(&[policy("p", interfaces.clone())], states);
             assert_eq!(found.first().is_some_and(|found| expect.is_some_and(|part| found.why.contains(part))), expect.is_some());
@@ -268,7 +244,7 @@ mod tests {
 
     #[test]
     fn a_copy_can_be_created_anew() {
-        let whole: WholePolicy = serde_json::from_value(json!({
+        let whole: RawNodeNetworkPolicy = serde_json::from_value(json!({
             "metadata": {"name": "p", "uid": "u", "resourceVersion": "7", "labels": {"a": "b"}},
             "spec": {"nodeSelector": {"x": "y"}, "desiredState": {"interfaces": [{"name": "eno1", "mtu": 9000}]}},
             "status": {"conditions": []},

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use uuid::Uuid;
-use windlass_cluster::exec::{Ended, Exec, Purpose};
+use windlass_cluster::command::Ended;
+use windlass_cluster::exec::{Exec, Purpose};
 use windlass_cluster::views::{Conditions as _, Deployment, Node, Pod, PodSpec, Status, View as _};
 use windlass_cluster::{CallError, Cluster, NodeName, Query};
 use windlass_engine::ActivityError;

@@ -1,6 +1,5 @@
 //! kube-ovn-monitor reads the databases of its own node, so it must run on a member.
 
-use kube::Resource as _;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::{Deployment, Node, Pod, View as _};
@@ -47,7 +46,7 @@ impl Activity for MoveMonitor {
     fn requests(&self) -> Vec<String> {
         let namespace = Some(self.namespace.as_str());
         let patch = |label| patch_line::<Deployment>(namespace, MONITOR, &Patch::Json(json!(planned_switch(label))));
-        let delete = format!("DELETE {}/{MONITOR}-… with its uid, if its node has left", Pod::url_path(&(), namespace));
+        let delete = format!("DELETE {}/{MONITOR}-… with its uid, if its node has left", Pod::RESOURCE.path(namespace));
         self.switch_to.iter().map(patch).chain([delete]).collect()
     }
 

@@ -3,14 +3,11 @@
 use std::collections::BTreeSet;
 
 use futures::future::try_join_all;
-use http::{Request, header};
 use serde::Deserialize;
-use serde_json::{Value, json};
-use windlass_cluster::{Call, CallError, Cluster};
+use serde_json::json;
+use windlass_cluster::{CallError, Cluster};
 
 use crate::rbac::Permission;
-
-const GROUP: &str = "authorization.k8s.io";
 
 /// No namespace can have this name, so the rules that hold in it are those that hold everywhere.
 const ANYWHERE: &str = "-";
@@ -55,7 +52,7 @@ struct Rule {
 }
 
 async fn rules(cluster: &Cluster, namespace: &str) -> Result<Vec<Rule>, CallError> {
-    match ask(cluster, "SelfSubjectRulesReview", json!({"namespace": namespace})).await {
+    match cluster.review_rules::<Review>(&json!({"namespace": namespace})).await {
         Ok(review) => Ok(review.status.resource_rules),
         // Some logins may not ask this, and are answered one by one.
         Err(error) if error.is_forbidden() || error.is_not_found() => Ok(Vec::new()),
@@ -67,16 +64,8 @@ async fn is_allowed(cluster: &Cluster, permission: &Permission) -> Result<bool, 
     let (resource, part) = permission.resource.split_once('/').unwrap_or((permission.resource, ""));
     let asked = json!({"verb": permission.verb, "group": permission.group, "resource": resource, "subresource": part,
         "namespace": permission.namespace.unwrap_or_default(), "name": permission.name.unwrap_or_default()});
-    let review = ask(cluster, "SelfSubjectAccessReview", json!({"resourceAttributes": asked})).await?;
+    let review = cluster.review_access::<Review>(&json!({"resourceAttributes": asked})).await?;
     Ok(review.status.allowed)
-}
-
-async fn ask(cluster: &Cluster, kind: &str, spec: Value) -> Result<Review, CallError> {
-    let resource = format!("{}s", kind.to_lowercase());
-    let body = json!({"apiVersion": format!("{GROUP}/v1"), "kind": kind, "spec": spec});
-    let request = Request::post(format!("/apis/{GROUP}/v1/{resource}")).header(header::CONTENT_TYPE, "application/json");
-    let call = Call { verb: "create", group: GROUP.to_owned(), resource, namespace: None, name: None };
-    cluster.call(call, request.body(body.to_string().into_bytes())).await
 }
 
 /// Whether a rule grants a permission, by the matching of RBAC.
@@ -101,7 +90,7 @@ mod tests {
 
     #[test]
     fn a_rule_grants_what_rbac_takes_it_for() {
-        let check = |rule: Value, permission: Permission, expect: bool| {
+        let check = |rule: serde_json::Value, permission: Permission, expect: bool| {
             let rule: Rule = serde_json::from_value(rule.clone()).unwrap();
             assert_eq!(grants(&[rule], &permission), expect, "{permission}");
         };

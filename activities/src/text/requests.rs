@@ -13,7 +13,7 @@ pub(crate) fn patch_line<K: View>(namespace: Option<&str>, name: &str, patch: &P
         Patch::Merge(body) => ("merge", body.clone()),
         Patch::Json(body) => ("json", body.clone()),
     };
-    format!("PATCH {}/{name} {kind} {}", K::url_path(&(), namespace), lasting(body))
+    format!("PATCH {}/{name} {kind} {}", K::RESOURCE.path(namespace), lasting(body))
 }
 
 fn lasting(mut body: serde_json::Value) -> serde_json::Value {

@@ -1,9 +1,8 @@
 //! How long steps take: from the cluster's own history where there is one, else from measured clusters.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::{ClusterVersion, HistoryEntry, HistoryState, nullable};
-use windlass_cluster::{Cluster, view};
+use windlass_cluster::Cluster;
+use windlass_cluster::views::{ClusterVersion, HistoryEntry, HistoryState, Infrastructure};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
@@ -148,36 +147,6 @@ impl ClusterActivity for ReadEstimates {
 
     fn duration(&self, _: &PlanState) -> Spread {
         Spread::REQUEST
-    }
-}
-
-/// What the cluster runs on.
-#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-struct Infrastructure {
-    metadata: ObjectMeta,
-    #[serde(deserialize_with = "nullable")]
-    status: InfrastructureStatus,
-}
-view!(Infrastructure, Cluster, "config.openshift.io", "v1", "Infrastructure", "infrastructures");
-
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-struct InfrastructureStatus {
-    #[serde(deserialize_with = "nullable")]
-    platform_status: PlatformStatus,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-struct PlatformStatus {
-    #[serde(rename = "type", deserialize_with = "nullable")]
-    kind: String,
-}
-
-impl Infrastructure {
-    fn platform(&self) -> Option<&str> {
-        Some(self.status.platform_status.kind.as_str()).filter(|kind| !kind.is_empty())
     }
 }
 

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use kube::core::ObjectMeta;
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::{ClusterVersion, Conditions as _, MachineConfigPool, Node, Status, View};
-use windlass_cluster::{Cluster, Query, membership, view};
+use windlass_cluster::views::{ClusterVersion, Conditions as _, InstalledOperator, MachineConfigPool, Node, Status, View};
+use windlass_cluster::{Cluster, Query, membership};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
@@ -36,14 +35,6 @@ const LAYERED: [(&str, &str); 5] = [
     ("advanced-cluster-management", "Advanced Cluster Management"),
     ("local-storage-operator", "Local Storage Operator"),
 ];
-
-/// An operator that OLM installed, by its name only.
-#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-struct InstalledOperator {
-    metadata: ObjectMeta,
-}
-view!(InstalledOperator, Namespaced, "operators.coreos.com", "v1alpha1", "ClusterServiceVersion", "clusterserviceversions");
 
 impl Activity for ReadInventory {
     const NAME: ActivityName = ActivityName::new("read-inventory");

@@ -6,6 +6,7 @@ mod reporter;
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use windlass_cluster::{ApiState, Cluster, Snapshot};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
@@ -58,6 +59,21 @@ pub async fn wait_for(
     wait: Wait,
     mut judge: impl FnMut(&Snapshot) -> Verdict + Send,
 ) -> Result<Seen, ActivityError> {
+    wait_boxed(cx, wait, &mut judge).await
+}
+
+type Predicate<'a> = dyn FnMut(&Snapshot) -> Verdict + Send + 'a;
+
+/// Compiles the loop once for all conditions, and keeps its state out of the callers' futures.
+fn wait_boxed<'a>(
+    cx: &'a ActivityContext<Cluster>,
+    wait: Wait,
+    judge: &'a mut Predicate<'a>,
+) -> BoxFuture<'a, Result<Seen, ActivityError>> {
+    Box::pin(wait_loop(cx, wait, judge))
+}
+
+async fn wait_loop(cx: &ActivityContext<Cluster>, wait: Wait, judge: &mut Predicate<'_>) -> Result<Seen, ActivityError> {
     let mut pictures = cx.world().snapshots();
     let mut samples = Samples::default();
     let mut reporter = Reporter::new(cx);

@@ -1,7 +1,7 @@
 //! The arguments of the changes of ovn-central's members.
 
-use windlass_activities::ovn::directory::HostAccess;
 use windlass_cluster::NodeName;
+use windlass_cluster::hosts::HostAccess;
 use windlass_runner::Failure;
 use windlass_workflows::ovn_central::{CentralTerms, OvnCentralAdd, OvnCentralRemove, OvnCentralReplace};
 

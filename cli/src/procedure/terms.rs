@@ -9,7 +9,7 @@ use windlass_activities::preflight::{AcceptedCheck, acceptable};
 use windlass_activities::update::canary::CanarySpec;
 use windlass_activities::update::credentials::CredentialsSpec;
 use windlass_activities::update::estimate::Estimates;
-use windlass_activities::update::health::HealthProbes;
+use windlass_activities::update::health::{HealthProbes, PrometheusProbe};
 use windlass_cluster::shell;
 use windlass_engine::Json;
 use windlass_engine::secrets::scrub;
@@ -128,7 +128,7 @@ impl TermsArgs {
     }
 
     fn asked(&self, probes: HealthProbes) -> HealthProbes {
-        if self.simulated { probes.simulated() } else { probes }
+        if self.simulated { rehearsal_probes(probes) } else { probes }
     }
 
     /// What a person expects; zero stands for what they left open.
@@ -218,6 +218,17 @@ fn read_canary(text: &str) -> Result<CanarySpec, Failure> {
 fn read_probes(path: &Path) -> Result<HealthProbes, Failure> {
     let yaml = text_file::read(path, "the probes")?;
     HealthProbes::parse(&yaml).map_err(|error| text_file::wrong(path, &error))
+}
+
+/// A rehearsal checks the simulator's alerts. It runs none of the user's commands or HTTP probes.
+fn rehearsal_probes(probes: HealthProbes) -> HealthProbes {
+    let prometheus = probes.prometheus.map(|probe| PrometheusProbe {
+        url: "http://simulated/prometheus".to_owned(),
+        token_file: None,
+        ca_file: None,
+        allow: probe.allow,
+    });
+    HealthProbes { prometheus, ..HealthProbes::default() }
 }
 
 #[cfg(test)]

@@ -17,12 +17,11 @@ use rustls::sign::CertifiedKey;
 use secrecy::{ExposeSecret as _, SecretString};
 use tower::BoxError;
 
-use crate::connect::ConnectError;
+use crate::connect::error::{ConnectError, LoginError, root_cause};
 use crate::connect::http_client::{self, Route};
 use crate::connect::kubeconfig::{ClusterEntry, ProviderEntry, Target, UserEntry, content};
-use crate::connect::login::{Login, LoginError};
+use crate::connect::login::Login;
 use crate::connect::plugin::Attendance;
-use crate::transport::root_cause;
 
 /// Who asks, for the cluster's audit log and its counts of requests.
 const AGENT: &str = concat!("windlass/", env!("CARGO_PKG_VERSION"));

@@ -11,7 +11,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::connect::{ConnectError, Connection};
+use crate::connect::error::ConnectError;
 use crate::encoding::decode;
 
 /// A kubeconfig, merged from its files.
@@ -315,4 +315,13 @@ pub(super) fn content(field: &str, data: Option<&str>, file: Option<&str>) -> Re
     }
     let Some(file) = file else { return Ok(None) };
     std::fs::read(file).map(Some).map_err(|error| fault(format!("{field} {file} can't be read: {error}")))
+}
+
+/// Which kubeconfig and context lead to a cluster, as kubectl has them.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Connection {
+    /// The file; `$KUBECONFIG` or the one in the home directory if absent.
+    pub kubeconfig: Option<PathBuf>,
+    /// The context; the current one if absent.
+    pub context: Option<String>,
 }

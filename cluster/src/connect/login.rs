@@ -3,82 +3,14 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use kube::client::AuthError;
 use secrecy::SecretString;
 
-use crate::connect::ConnectError;
+use crate::connect::error::{ConnectError, LoginError};
 use crate::connect::kubeconfig::{ClusterEntry, UserEntry};
-use crate::connect::plugin::{Attendance, Plugin, PluginError};
-use crate::transport::root_cause;
+use crate::connect::plugin::{Attendance, Plugin};
 
 /// How often a token file is read again: a kubelet replaces a pod's token ahead of its end.
 const REREAD: Duration = Duration::from_secs(50);
-
-/// Why no credentials could be had: nothing was sent.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum LoginError {
-    /// The login plugin gave none.
-    #[error(transparent)]
-    Plugin(#[from] PluginError),
-    /// The token file can't be read, or is empty.
-    #[error("the token file {path} {fault}")]
-    TokenFile {
-        /// The file.
-        path: String,
-        /// What is wrong with it.
-        fault: String,
-    },
-    /// The kubeconfig's `auth-provider` gave none.
-    #[error("the kubeconfig's auth-provider failed: {0}")]
-    Provider(String),
-}
-
-impl LoginError {
-    /// What to do about it.
-    pub(crate) fn advice(&self) -> String {
-        match self {
-            Self::Plugin(error) => error.advice(),
-            Self::TokenFile { .. } => "write a token into it, then retry".to_owned(),
-            Self::Provider(_) => "log in again, then retry".to_owned(),
-        }
-    }
-
-    /// The one behind another error, if there is one.
-    pub(crate) fn behind(error: &(dyn std::error::Error + 'static)) -> Option<Self> {
-        let mut cause = Some(error);
-        while let Some(error) = cause {
-            if let Some(login) = error.downcast_ref::<Self>() {
-                return Some(login.clone());
-            }
-            if let Some(auth) = error.downcast_ref::<AuthError>() {
-                return Some(Self::Provider(provider_fault(auth)));
-            }
-            cause = error.source();
-        }
-        None
-    }
-}
-
-/// What an `auth-provider` did, without the output of its command.
-fn provider_fault(error: &AuthError) -> String {
-    match error {
-        AuthError::AuthExecRun { out, .. } => format!("its command ended with {}", out.status),
-        AuthError::AuthExecParse(_) | AuthError::ParseTokenKey(_) | AuthError::AuthExec(_) | AuthError::AuthExecSerialize(_) => {
-            "its command's output can't be used".to_owned()
-        }
-        AuthError::InvalidBasicAuth(_)
-        | AuthError::InvalidBearerToken(_)
-        | AuthError::UnrefreshableTokenResponse
-        | AuthError::ExecPluginFailed
-        | AuthError::MalformedTokenExpirationDate(_)
-        | AuthError::AuthExecStart(_)
-        | AuthError::ReadTokenFile(..)
-        | AuthError::MissingCommand
-        | AuthError::Oidc(_)
-        | AuthError::ExecMissingClusterInfo
-        | AuthError::NoValidNativeRootCA(_) => root_cause(error),
-    }
-}
 
 /// Where tokens come from.
 pub(super) enum Login {

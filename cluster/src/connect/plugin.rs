@@ -4,7 +4,7 @@
 
 use std::io::{ErrorKind, IsTerminal as _, Write as _};
 use std::path::Path;
-use std::process::{ExitStatus, Output, Stdio};
+use std::process::{Output, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -15,11 +15,8 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{ChildStderr, Command};
 use windlass_engine::{Clock as _, SystemClock, Timestamp};
 
-use crate::connect::ConnectError;
+use crate::connect::error::{ConnectError, PluginError, UNATTENDED_LIMIT};
 use crate::connect::kubeconfig::{ClusterEntry, ExecEntry};
-
-/// How long a plugin may take while nobody is asked: it renews a token over the network, or waits for a person who is not there.
-const UNATTENDED_LIMIT: Duration = Duration::from_secs(60);
 
 /// Credentials are renewed this long before they end, so that no request arrives with them a moment too late.
 const LEEWAY: Duration = Duration::from_secs(5);
@@ -37,66 +34,6 @@ pub(crate) enum Attendance {
     Attended,
     /// A run is under way: a prompt would wait indefinitely.
     Unattended,
-}
-
-/// Why a plugin gave no credentials. Never what it was given, nor what it printed on stdout; of its messages the last one, and only when a
-/// command starts, for these errors are recorded nowhere.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum PluginError {
-    /// The program is not there.
-    #[error("the login plugin {program} is not installed")]
-    Missing {
-        /// The program, as the kubeconfig names it.
-        program: String,
-        /// What the kubeconfig says about installing it.
-        hint: Option<String>,
-    },
-    /// The program can't be started.
-    #[error("the login plugin {program} can't be started: {cause}")]
-    NotStarted {
-        /// The program.
-        program: String,
-        /// What the system says.
-        cause: ErrorKind,
-    },
-    /// The program ended with an error.
-    #[error("the login plugin {program} failed ({status}){}", message.as_ref().map(|text| format!(": {text}")).unwrap_or_default())]
-    Failed {
-        /// The program.
-        program: String,
-        /// How it ended.
-        status: ExitStatus,
-        /// Its last message, if it was not shown already.
-        message: Option<String>,
-    },
-    /// The program did not end.
-    #[error("the login plugin {program} did not end within {} s", UNATTENDED_LIMIT.as_secs())]
-    TimedOut {
-        /// The program.
-        program: String,
-    },
-    /// The program ended well and gave no usable credentials.
-    #[error("the login plugin {program} gave no usable credentials: {fault}")]
-    Unusable {
-        /// The program.
-        program: String,
-        /// What is wrong with them.
-        fault: &'static str,
-    },
-}
-
-impl PluginError {
-    /// What to do about it.
-    pub(crate) fn advice(&self) -> String {
-        match self {
-            Self::Missing { hint: Some(hint), .. } => hint.clone(),
-            Self::Missing { hint: None, .. } => "install it, or choose another context with --context".to_owned(),
-            Self::Failed { message: Some(_), .. } => "do what it says, then retry".to_owned(),
-            Self::NotStarted { .. } | Self::Failed { message: None, .. } | Self::TimedOut { .. } | Self::Unusable { .. } => {
-                "run it by hand to see why, then retry".to_owned()
-            }
-        }
-    }
 }
 
 /// What a plugin gave.

@@ -14,7 +14,6 @@ use kube::core::Status;
 use windlass_engine::Timestamp;
 
 use crate::error::{Call, Failure};
-use crate::transport::Link;
 
 /// How long a refusal may be one of these. A server reads its roles within seconds; one after the other restarts.
 const SETTLES_WITHIN: Duration = Duration::from_secs(60);
@@ -64,7 +63,7 @@ impl Refusals {
     }
 
     /// Whether a refusal is to be believed.
-    fn is_final(&self, call: &Call, ready: bool, now: Timestamp) -> bool {
+    pub(crate) fn is_final(&self, call: &Call, ready: bool, now: Timestamp) -> bool {
         let mut known = self.known();
         let permission = key(call);
         let had_it = known.granted.contains(&permission);
@@ -80,33 +79,8 @@ fn key(call: &Call) -> String {
     format!("{} {}", call.permission(), call.name.as_deref().unwrap_or_default())
 }
 
-impl Link {
-    /// Takes note of how a call ended, and makes of a refusal that will pass what it is: a server that is not ready.
-    pub(crate) async fn judged<T>(&self, client: &Client, call: &Call, outcome: Result<T, Failure>) -> Result<T, Failure> {
-        match outcome {
-            Err(Failure::Answered { status, .. }) if status.code == 403 && !self.refuses(client, call).await => Err(not_ready()),
-            Ok(answer) => {
-                self.refusals.note_granted(call);
-                Ok(answer)
-            }
-            Err(failure) => {
-                if matches!(failure, Failure::NotSent(_) | Failure::Lost(_)) {
-                    self.refusals.note_away(self.clock.now());
-                }
-                Err(failure)
-            }
-        }
-    }
-
-    /// Whether a permission is missing, after the server answered 403.
-    pub(crate) async fn refuses(&self, client: &Client, call: &Call) -> bool {
-        let ready = is_ready(client).await;
-        self.refusals.is_final(call, ready, self.clock.now())
-    }
-}
-
 /// What a server that is not ready answers elsewhere: it did not look at the request.
-fn not_ready() -> Failure {
+pub(crate) fn not_ready() -> Failure {
     let status = Status::failure(NOT_READY, STARTING).with_code(StatusCode::SERVICE_UNAVAILABLE.as_u16());
     Failure::Answered { status: status.boxed(), retry_after: Some(ASK_AGAIN) }
 }
@@ -117,7 +91,7 @@ pub(crate) fn will_pass(failure: &Failure) -> bool {
 }
 
 /// Asks the server itself. One that does not serve the question is taken for ready.
-async fn is_ready(client: &Client) -> bool {
+pub(crate) async fn is_ready(client: &Client) -> bool {
     let Ok(request) = Request::get("/readyz").body(Body::empty()) else { return true };
     match tokio::time::timeout(READY_LIMIT, client.send(request)).await {
         Ok(Ok(answer)) => answer.status() != StatusCode::FORBIDDEN && !answer.status().is_server_error(),

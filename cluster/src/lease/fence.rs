@@ -2,17 +2,15 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use kube::Client;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use windlass_engine::{Clock, Timestamp};
 
 use super::record::{Lost, Standing};
-use super::{LEAVES_WITHIN, NAME, NAMESPACE, SETTLES_WITHIN};
-use crate::client::read_alone;
+use super::{LEAVES_WITHIN, SETTLES_WITHIN};
 use crate::error::{Call, CallError, Failure};
 use crate::ids::ClusterId;
-use crate::transport::Link;
+use crate::server_time::ServerTime;
 use crate::views::Lease;
 
 /// Looks at the lease before one write; a machine that is suspended more often has other worries.
@@ -29,7 +27,7 @@ pub(crate) struct Fence {
 }
 
 impl Fence {
-    pub(super) fn new(cluster: ClusterId, holder: String, epoch: u64) -> Arc<Self> {
+    pub(crate) fn new(cluster: ClusterId, holder: String, epoch: u64) -> Arc<Self> {
         Arc::new(Self { cluster, holder, epoch, lost: watch::Sender::new(None), unsettled: Mutex::new(None) })
     }
 
@@ -57,12 +55,18 @@ impl Fence {
     }
 
     /// Lets a write pass that is sent at once. What can't be found out counts as no: a write that is not sent did nothing.
-    pub(crate) async fn admit(self: &Arc<Self>, link: &Link, client: &Client, call: &Call) -> Result<Passage, CallError> {
+    pub(crate) async fn admit<F: Future<Output = Result<Option<Lease>, CallError>>>(
+        self: &Arc<Self>,
+        call: &Call,
+        clock: &dyn Clock,
+        time: &ServerTime,
+        read_lease: impl Fn() -> F,
+    ) -> Result<Passage, CallError> {
         let refused = |failure| CallError { call: call.clone().into(), failure };
         for _ in 0..MOST_LOOKS {
             // From before the look: the answer tells how it was at some time after this.
-            let began = Moment::of(link.clock.as_ref());
-            let standing = match read_alone::<Lease>(link, Some(client.clone()), Some(NAMESPACE), NAME).await {
+            let began = Moment::of(clock);
+            let standing = match read_lease().await {
                 Ok(lease) => lease.as_ref().map(Standing::of),
                 // It is the login that has ended, whichever call finds out.
                 Err(error) if error.is_unauthorized() => return Err(error),
@@ -73,9 +77,8 @@ impl Fence {
                     ))));
                 }
             };
-            self.check(standing.as_ref(), link.time.at(link.clock.now()))
-                .map_err(|lost| refused(Failure::Fenced(lost.to_string())))?;
-            if began.is_recent(link.clock.as_ref()) {
+            self.check(standing.as_ref(), time.at(clock.now())).map_err(|lost| refused(Failure::Fenced(lost.to_string())))?;
+            if began.is_recent(clock) {
                 return Ok(Passage { fence: self.clone(), settled: false });
             }
         }

@@ -20,12 +20,6 @@ pub use take::{LeaseError, Taking, Tell, adopted_by_others, look, take};
 
 use std::time::Duration;
 
-use windlass_engine::ActivityError;
-
-use crate::client::Cluster;
-use crate::error::Call;
-use crate::transport::CALL_LIMIT;
-
 /// The namespace of what windlass keeps in a cluster.
 pub const NAMESPACE: &str = "windlass";
 /// The lease's name.
@@ -45,35 +39,3 @@ const LEAVES_WITHIN: Duration = Duration::from_secs(5);
 /// Until this long after its look a write may still take effect: it left, its connection came about, and the server
 /// itself gives a request up after a minute, whatever the caller does. The call's own limit lies within.
 const SETTLES_WITHIN: Duration = Duration::from_secs(90);
-const _: () = assert!(LEAVES_WITHIN.as_secs() + CALL_LIMIT.as_secs() < SETTLES_WITHIN.as_secs());
-
-/// On a simulated cluster whose clock runs faster, the times of its lease pass faster too, up to this: its calls take milliseconds.
-const FASTEST: f64 = 30.0;
-
-impl Cluster {
-    /// How long one of our own times, the lease's above all, takes on this cluster.
-    pub(crate) fn at_pace(&self, time: Duration) -> Duration {
-        time.div_f64(self.link.clock.speed().clamp(1.0, FASTEST))
-    }
-
-    /// Says who we are, as far as it is known before a lease is taken: what our own journal left behind is no other's.
-    pub fn introduce(&self, holder: Holder) {
-        // Whoever said it first is the same process.
-        self.link.us.get_or_init(|| holder);
-    }
-
-    /// Who we are, if that was said.
-    pub fn us(&self) -> Option<&Holder> {
-        self.link.us.get()
-    }
-
-    /// Looks at the lease before something is changed that belongs to the cluster and is no object of it.
-    pub async fn still_ours(&self, tool: &str) -> Result<(), ActivityError> {
-        let call = Call { verb: "run", group: String::new(), resource: tool.to_owned(), namespace: None, name: None };
-        let client = self.link.client().borrow().clone();
-        if let Some(passage) = self.link.admit(&client, &call).await? {
-            passage.end(&Ok(()));
-        }
-        Ok(())
-    }
-}

@@ -6,14 +6,16 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::time::Instant;
-use windlass_engine::RunId;
+use windlass_engine::{ActivityError, RunId};
 
 use super::decide::{Step, Watch};
 use super::fence::Fence;
 use super::record::{self, Lost, Standing};
-use super::{Claim, Held, Holder, LOOK_EVERY, NAME, NAMESPACE, RENEW_EVERY, SETTLES_WITHIN};
-use crate::client::{Cluster, Patch};
-use crate::error::{CallError, classify};
+use super::{Claim, Held, Holder, LEAVES_WITHIN, LOOK_EVERY, NAME, NAMESPACE, RENEW_EVERY, SETTLES_WITHIN};
+use crate::api::Patch;
+use crate::client::Cluster;
+use crate::error::{Call, CallError, classify};
+use crate::transport::CALL_LIMIT;
 use crate::views::{Lease, Namespace};
 
 /// Failures in a row after which a cluster is said not to answer; an API server that restarts is back before.
@@ -254,5 +256,38 @@ async fn make_namespace(cluster: &Cluster) -> Result<(), CallError> {
         // Somebody else was faster.
         Err(error) if error.is_precondition() => Ok(()),
         outcome => outcome.map(drop),
+    }
+}
+
+const _: () = assert!(LEAVES_WITHIN.as_secs() + CALL_LIMIT.as_secs() < SETTLES_WITHIN.as_secs());
+
+/// On a simulated cluster whose clock runs faster, the times of its lease pass faster too, up to this: its calls take milliseconds.
+const FASTEST: f64 = 30.0;
+
+impl Cluster {
+    /// How long one of our own times, the lease's above all, takes on this cluster.
+    pub(crate) fn at_pace(&self, time: Duration) -> Duration {
+        time.div_f64(self.link.clock.speed().clamp(1.0, FASTEST))
+    }
+
+    /// Says who we are, as far as it is known before a lease is taken: what our own journal left behind is no other's.
+    pub fn introduce(&self, holder: Holder) {
+        // Whoever said it first is the same process.
+        self.link.us.get_or_init(|| holder);
+    }
+
+    /// Who we are, if that was said.
+    pub fn us(&self) -> Option<&Holder> {
+        self.link.us.get()
+    }
+
+    /// Looks at the lease before something is changed that belongs to the cluster and is no object of it.
+    pub async fn still_ours(&self, tool: &str) -> Result<(), ActivityError> {
+        let call = Call { verb: "run", group: String::new(), resource: tool.to_owned(), namespace: None, name: None };
+        let client = self.link.client().borrow().clone();
+        if let Some(passage) = self.link.admit(&client, &call).await? {
+            passage.end(&Ok(()));
+        }
+        Ok(())
     }
 }

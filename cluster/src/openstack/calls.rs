@@ -4,19 +4,20 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use http::{Method, Request, StatusCode, header};
 use serde_json::Value;
 use tokio::sync::Mutex;
 use windlass_engine::ActivityError;
 
-use super::clouds::{CloudAccess, find};
+use super::clouds::CloudAccess;
 use super::login::{self, Session, TOKEN};
 use super::objects::{Resource, Service};
 use super::wire::{self, Answer};
 use crate::client::Cluster;
 use crate::error::{Call, CallError, Failure};
+use crate::external::HttpTransport;
 use crate::plain_http::PlainHttp;
-use crate::transport::Source;
 
 /// Objects a page; a service that gives fewer says where the next page begins.
 const PAGE: usize = 500;
@@ -39,8 +40,7 @@ impl Clouds {
 pub(crate) struct Account {
     access: CloudAccess,
     plain_http: PlainHttp,
-    /// What answers for every address, if the cloud is simulated in memory.
-    memory: Option<kube::Client>,
+    http: Arc<dyn HttpTransport>,
     session: Mutex<Option<Session>>,
     clients: Mutex<BTreeMap<String, kube::Client>>,
 }
@@ -58,20 +58,15 @@ impl Cluster {
         if let Some(account) = open.get(name) {
             return Ok(Cloud { cluster: self, account: account.clone() });
         }
-        let (access, memory) = match (&self.clouds.given, &self.link.source) {
-            (Some(access), Source::Given) => (access.clone(), Some(self.link.client().borrow().clone())),
-            (Some(access), Source::Kubeconfig(_)) => (access.clone(), None),
-            (None, Source::Kubeconfig(_)) => (find(name).await?, None),
-            (None, Source::Given) => {
-                return Err(ActivityError::permanent("no-cloud", "no OpenStack cloud is configured for this cluster"));
-            }
+        let http = self.external.http.clone();
+        let access = match &self.clouds.given {
+            Some(access) => access.clone(),
+            None => http.cloud_access(name).await?,
         };
         let plain_http = self.plain_http().clone();
-        if memory.is_none() {
-            let refused = |why| ActivityError::permanent("plain-http", format!("cloud {name}: {why}"));
-            plain_http.check(&access.auth_url).map_err(refused)?;
-        }
-        let account = Arc::new(Account { access, plain_http, memory, session: Mutex::default(), clients: Mutex::default() });
+        let refused = |why| ActivityError::permanent("plain-http", format!("cloud {name}: {why}"));
+        http.check_encrypted(&plain_http, &access.auth_url).map_err(refused)?;
+        let account = Arc::new(Account { access, plain_http, http, session: Mutex::default(), clients: Mutex::default() });
         open.insert(name.to_owned(), account.clone());
         Ok(Cloud { cluster: self, account })
     }
@@ -126,16 +121,16 @@ impl Cloud<'_> {
         Ok(self.call(call_on::<R>("get", Some(id)), Method::GET, R::SERVICE, &path, None).await?)
     }
 
-    async fn call(
-        &self,
+    fn call<'a>(
+        &'a self,
         call: Call,
         method: Method,
         service: Service,
-        path: &str,
-        body: Option<&Value>,
-    ) -> Result<Value, CallError> {
-        let deed = async { self.account.answer(method, service, path, body).await?.json() };
-        self.cluster.past_fence(call, deed).await
+        path: &'a str,
+        body: Option<&'a Value>,
+    ) -> BoxFuture<'a, Result<Value, CallError>> {
+        let operation = async move { self.account.answer(method, service, path, body).await?.json() };
+        Box::pin(self.cluster.fenced(call, None, operation))
     }
 }
 
@@ -217,17 +212,14 @@ impl Account {
     }
 
     async fn client(&self, server: &str) -> Result<kube::Client, Failure> {
-        if let Some(memory) = &self.memory {
-            return Ok(memory.clone());
-        }
         // The catalogue may name unencrypted services behind an encrypted login.
-        self.plain_http.check(server).map_err(Failure::NotSent)?;
+        self.http.check_encrypted(&self.plain_http, server).map_err(Failure::NotSent)?;
         let mut clients = self.clients.lock().await;
         if let Some(client) = clients.get(server) {
             return Ok(client.clone());
         }
         let ca_file: Option<PathBuf> = self.access.ca_file.clone();
-        let client = wire::client(server, ca_file).await?;
+        let client = wire::client(self.http.as_ref(), server, ca_file).await?;
         clients.insert(server.to_owned(), client.clone());
         Ok(client)
     }

@@ -146,7 +146,7 @@ struct Auth {
 }
 
 /// Finds a cloud's login: in the file that the variable names, else in the folder, the home directory or the system's.
-pub(super) async fn find(name: &str) -> Result<CloudAccess, ActivityError> {
+pub(crate) async fn find(name: &str) -> Result<CloudAccess, ActivityError> {
     let named = std::env::var_os(VARIABLE).map(PathBuf::from);
     let home = std::env::var_os("HOME").map(PathBuf::from);
     let places: Vec<PathBuf> = match &named {

@@ -9,8 +9,10 @@ use kube::core::Status;
 use kube::{Client, Config};
 use serde_json::Value;
 
+use crate::connect::error::{root_cause, sending_failed};
 use crate::error::Failure;
-use crate::transport::{CALL_LIMIT, root_cause, sending_failed};
+use crate::external::HttpTransport;
+use crate::transport::CALL_LIMIT;
 
 /// A service that is there takes the connection at once.
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
@@ -60,16 +62,13 @@ fn said(body: &[u8]) -> Option<String> {
 
 /// A client for all addresses of one server, on the same HTTP and TLS stack as the cluster's, without its credentials, its proxy or
 /// kube's hidden retries.
-pub(super) async fn client(server: &str, ca_file: Option<PathBuf>) -> Result<Client, Failure> {
+pub(super) async fn client(http: &dyn HttpTransport, server: &str, ca_file: Option<PathBuf>) -> Result<Client, Failure> {
     let not_sent = |why: String| Failure::NotSent(why);
     let base: Uri = server.parse().map_err(|error| not_sent(format!("{server:?} is not a valid address: {error}")))?;
     let mut config = Config::new(base);
-    config.default_retry = false;
     config.connect_timeout = Some(CONNECT_LIMIT);
     config.root_cert_file = ca_file;
-    // Reading the certificates blocks.
-    let built = tokio::task::spawn_blocking(move || Client::try_from(config)).await;
-    built.map_err(|error| not_sent(error.to_string()))?.map_err(|error| not_sent(root_cause(&error)))
+    http.client(config).await.map_err(not_sent)
 }
 
 /// Sends a request and reads its answer.

@@ -6,7 +6,8 @@ use windlass_engine::mirror::{MirrorCopy, MirrorError};
 
 use super::in_words;
 use super::secret::{Secret, Shelf, journal_of, labels};
-use crate::client::{Cluster, Query};
+use crate::api::Query;
+use crate::client::Cluster;
 use crate::lease::NAMESPACE;
 
 /// The mirrors of all journals that keep their records in this cluster.

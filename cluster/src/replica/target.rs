@@ -13,7 +13,8 @@ use windlass_engine::{Record, RunId};
 use super::read::secrets;
 use super::secret::{About, Content, Kept, Place, Secret, Shelf, changed, created};
 use super::{CHUNK_BYTES, MOST_CHUNKS, in_words};
-use crate::client::{Cluster, Patch};
+use crate::api::Patch;
+use crate::client::Cluster;
 use crate::error::CallError;
 use crate::lease::NAMESPACE;
 

@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use windlass_engine::{ActivityContext, Attempt, Clock, CommandId, RunId, Timestamp, TokioClock};
 
 use crate::client::{Cluster, Settings};
-use crate::hosts::Hosts;
+use crate::external::ExternalTransport;
 use crate::testing::fixtures::{at, healthy};
 use crate::views::View;
 
@@ -152,12 +152,12 @@ impl Server {
 
     /// As [`Server::cluster`], with hosts that this program reaches in the place of `ssh`.
     pub async fn cluster_by_ssh(&self, program: PathBuf) -> Arc<Cluster> {
-        self.cluster_with(Hosts::Real { ssh: Some(program) }).await
+        self.cluster_with(ExternalTransport::with_ssh(program)).await
     }
 
     /// As [`Server::cluster`], with these hosts.
-    pub async fn cluster_with(&self, hosts: Hosts) -> Arc<Cluster> {
-        let settings = Settings { hosts, ..Settings::simulated(clock()) };
+    pub async fn cluster_with(&self, external: ExternalTransport) -> Arc<Cluster> {
+        let settings = Settings { external, ..Settings::simulated(clock()) };
         Arc::new(Cluster::from_client(self.client(), settings).await.unwrap())
     }
 

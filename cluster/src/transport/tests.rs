@@ -4,7 +4,7 @@ use windlass_engine::ActivityError;
 use windlass_engine::FailureKind::{self, Permanent, Transient, Unknown};
 
 use super::*;
-use crate::client::{Patch, Query};
+use crate::api::{Patch, Query};
 use crate::testing::{Fault, POOLS, Server};
 use crate::views::{MachineConfigPool, Node};
 

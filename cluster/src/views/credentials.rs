@@ -88,6 +88,12 @@ pub struct Infrastructure {
 }
 view!(Infrastructure, Cluster, "config.openshift.io", "v1", "Infrastructure", "infrastructures");
 
+impl Infrastructure {
+    pub fn platform(&self) -> Option<&str> {
+        Some(self.status.platform_status.kind.as_str()).filter(|kind| !kind.is_empty())
+    }
+}
+
 /// What is known of the platform.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -108,7 +114,7 @@ pub struct InfrastructureStatus {
 #[serde(default)]
 pub struct PlatformStatus {
     /// `AWS`, `BareMetal`, `None`.
-    #[serde(rename = "type")]
+    #[serde(rename = "type", deserialize_with = "super::nullable")]
     pub kind: String,
 }
 

@@ -13,6 +13,7 @@ mod kuryr;
 mod layered;
 mod machine;
 mod mirror;
+mod mounts;
 mod network;
 mod node;
 mod operator;
@@ -20,7 +21,9 @@ mod os_config;
 mod pod;
 mod pool;
 mod proxy;
+mod raw;
 mod request_count;
+mod resource;
 mod scheduling;
 mod selector;
 mod storage;
@@ -55,6 +58,7 @@ pub use layered::{
 };
 pub use machine::{Machine, MachineHealthCheck, MachineHealthCheckSpec, MachineStatus, NodeRef};
 pub use mirror::{ContentSourcePolicy, ContentSourceSpec, DigestMirrorSet, DigestMirrorSpec, MirrorRule};
+pub use mounts::{DeploymentMounts, PodMounts};
 pub use network::{
     ClusterNetwork, ClusterNetworkSpec, ClusterNetworkState, DefaultNetwork, DesiredState, GatewayConfig, GatewaySubnet,
     HostAddress, HostAddresses, HostInterface, HostNetwork, HostRoute, HostRoutes, Ignition, MachineConfig, MachineConfigSpec,
@@ -67,7 +71,9 @@ pub use os_config::{MachineOsConfig, MachineOsConfigSpec, MachineOsConfigStatus,
 pub use pod::{ContainerState, ContainerStatus, EndedContainer, Pod, PodSpec, PodStatus, WaitingContainer};
 pub use pool::{CertificateExpiry, ConfigurationName, ConfigurationSource, MachineConfigPool, PoolSpec, PoolStatus};
 pub use proxy::{Proxy, ProxyStatus};
+pub use raw::{RawClusterNetwork, RawNetworkOperator, RawNodeNetworkPolicy};
 pub use request_count::{ApiRequestCount, ApiRequestCountStatus, HourlyRequests, NodeRequests, UserRequests};
+pub use resource::{ListPage, Served};
 pub use scheduling::{
     Affinity, ClaimReference, Container, EnvironmentVariable, NodeAffinity, NodeSelector, NodeSelectorTerm, Quantity, Resources,
     Toleration, Volume,
@@ -87,6 +93,14 @@ use serde::{Deserialize, Deserializer};
 pub trait View:
     kube::Resource<DynamicType = ()> + serde::de::DeserializeOwned + Clone + std::fmt::Debug + Send + Sync + 'static
 {
+    const RESOURCE: Served<'static>;
+
+    /// Not generic, so each view's parser is compiled once, in this crate. It takes `&str` to share
+    /// that parser with kube's watches.
+    fn from_json(text: &str) -> serde_json::Result<Self>;
+
+    fn page_from_json(text: &str) -> serde_json::Result<ListPage<Self>>;
+
     /// The object's name; empty if the server sent none.
     fn name(&self) -> &str {
         self.meta().name.as_deref().unwrap_or_default()
@@ -129,12 +143,11 @@ pub trait View:
 }
 
 /// Says where a view's kind is served.
-#[macro_export]
 macro_rules! view {
     ($view:ident, $scope:ident, $group:literal, $version:literal, $kind:literal, $plural:literal) => {
         impl kube::Resource for $view {
             type DynamicType = ();
-            type Scope = $crate::views::scope::$scope;
+            type Scope = crate::views::scope::$scope;
 
             fn kind((): &()) -> std::borrow::Cow<'_, str> {
                 $kind.into()
@@ -161,14 +174,27 @@ macro_rules! view {
             }
         }
 
-        impl $crate::views::View for $view {}
+        impl crate::views::View for $view {
+            const RESOURCE: crate::views::Served<'static> = crate::views::Served {
+                api_version: if $group.is_empty() { $version } else { concat!($group, "/", $version) },
+                plural: $plural,
+            };
+
+            fn from_json(text: &str) -> serde_json::Result<Self> {
+                serde_json::from_str(text)
+            }
+
+            fn page_from_json(text: &str) -> serde_json::Result<crate::views::ListPage<Self>> {
+                serde_json::from_str(text)
+            }
+        }
     };
 }
 pub(crate) use view;
 
 /// Where objects live, under names that read well in `view!`.
-pub mod scope {
-    pub use kube::core::{ClusterResourceScope as Cluster, NamespaceResourceScope as Namespaced};
+pub(crate) mod scope {
+    pub(crate) use kube::core::{ClusterResourceScope as Cluster, NamespaceResourceScope as Namespaced};
 }
 
 /// A time of an object's metadata.

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use windlass_activities::network::reboot::{ArmReboot, Boot, CheckLogins, HostAccess, ReadBoots, RebootArmed, RebootWay};
-use windlass_cluster::hosts::Hosts;
-use windlass_cluster::{Cluster, Settings};
+use windlass_activities::network::reboot::{ArmReboot, Boot, CheckLogins, ReadBoots, RebootArmed, RebootWay};
+use windlass_cluster::hosts::HostAccess;
+use windlass_cluster::{Cluster, ExternalTransport, Settings};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, RunId, SystemClock, Timestamp,
 };
@@ -35,7 +35,7 @@ impl Scene {
         let shape = ClusterShape::default().with_nodes("3+2").map_err(anyhow::Error::msg)?;
         let sim = Sim::start(shape, Scenario::default(), SimClock::new(chrono::Utc::now(), 1.0))?;
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-        let cluster = connect(&sim, &clock, Hosts::Simulated).await?;
+        let cluster = connect(&sim, &clock, ExternalTransport::simulated_hosts()).await?;
         let found = attempt(&cluster, &clock, &ReadBoots {}).await?;
         let boots: Vec<Boot> = found.control_plane.into_iter().chain(found.workers).collect();
         let addresses: Vec<String> = boots.iter().map(address).collect();
@@ -44,7 +44,7 @@ impl Scene {
         for boot in &boots {
             sshd.set_boot(&address(boot), &boot.boot_id)?;
         }
-        let cluster = connect(&sim, &clock, Hosts::Real { ssh: Some(sshd.ssh()) }).await?;
+        let cluster = connect(&sim, &clock, ExternalTransport::with_ssh(sshd.ssh())).await?;
         Ok(Some(Self { sim, cluster, clock, sshd, boots }))
     }
 
@@ -67,9 +67,9 @@ impl Scene {
     }
 }
 
-async fn connect(sim: &Sim, clock: &Arc<dyn Clock>, hosts: Hosts) -> Result<Arc<Cluster>> {
+async fn connect(sim: &Sim, clock: &Arc<dyn Clock>, external: ExternalTransport) -> Result<Arc<Cluster>> {
     let client = kube::Client::new(sim.service(), "default");
-    Ok(Arc::new(Cluster::from_client(client, Settings { hosts, ..Settings::simulated(clock.clone()) }).await?))
+    Ok(Arc::new(Cluster::from_client(client, Settings { external, ..Settings::simulated(clock.clone()) }).await?))
 }
 
 async fn attempt<A: Activity<World = Cluster>>(

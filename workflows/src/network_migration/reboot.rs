@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use windlass_activities::network::reboot::{
-    ArmReboot, AwaitReboots, Boot, Boots, HostAccess, HostServer, ReadServers, RebootServer,
-};
+use windlass_activities::network::reboot::{ArmReboot, AwaitReboots, Boot, Boots, HostServer, ReadServers, RebootServer};
+use windlass_cluster::hosts::HostAccess;
 use windlass_engine::{RetryPolicy, Timestamp, WorkflowResult};
 
 use super::{MigrationRun, OutageState};

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use windlass_activities::network::reboot::{Boot, Boots, HostAccess, ReadBoots, RebootWay};
+use windlass_activities::network::reboot::{Boot, Boots, ReadBoots, RebootWay};
 use windlass_activities::network::switch::{AwaitMultus, SwitchPlugin};
+use windlass_cluster::hosts::HostAccess;
 use windlass_engine::{Approval, Gate, WorkflowError, WorkflowResult};
 
 use super::waits::OPERATOR_LIMIT;

@@ -17,7 +17,7 @@ use windlass_activities::ovn::backup::BackUpDatabase;
 use windlass_activities::ovn::central::{AwaitCentralRollout, RemoveCentralPod, SetCentralMembers};
 use windlass_activities::ovn::check::{CentralReport, CheckCentral, Leaving};
 use windlass_activities::ovn::clients::{AwaitClient, Client, ListClients, ListStalePods, RestartOvsPod, SetDatabaseAddresses};
-use windlass_activities::ovn::directory::{DatabaseDirectory, HostAccess, LookAtDirectory, MoveDirectoryAside, SweepHostPods};
+use windlass_activities::ovn::directory::{DatabaseDirectory, LookAtDirectory, MoveDirectoryAside, SweepHostPods};
 use windlass_activities::ovn::kick::KickServer;
 use windlass_activities::ovn::label::LabelNode;
 use windlass_activities::ovn::members::AwaitMembers;
@@ -25,6 +25,7 @@ use windlass_activities::ovn::monitor::MoveMonitor;
 use windlass_activities::ovn::{Database, OvnNamespace, Placement};
 use windlass_activities::windows::FindWindow;
 use windlass_cluster::NodeName;
+use windlass_cluster::hosts::HostAccess;
 use windlass_cluster::shell::quote;
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 

@@ -5,9 +5,10 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use windlass_activities::ovn::central::RemoveCentralPod;
 use windlass_activities::ovn::check::{CentralReport, CheckCentral, Leaving};
-use windlass_activities::ovn::directory::{HostAccess, MoveDirectoryAside};
+use windlass_activities::ovn::directory::MoveDirectoryAside;
 use windlass_activities::ovn::kick::KickServer;
 use windlass_cluster::NodeName;
+use windlass_cluster::hosts::HostAccess;
 use windlass_engine::{Gate, WorkflowContext, WorkflowError, WorkflowResult};
 
 use super::{CentralChanged, CentralTerms, DISK_LIMIT, MembershipChange, kick_gate, preflight, question};

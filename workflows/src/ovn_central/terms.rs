@@ -5,9 +5,9 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use windlass_activities::ovn::check::CentralReport;
-use windlass_activities::ovn::directory::HostAccess;
 use windlass_activities::ovn::{Database, Installation, list};
 use windlass_activities::windows::Calendar;
+use windlass_cluster::hosts::HostAccess;
 
 /// The terms of a change. Everything absent is as it was before the term existed, so that old runs replay.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

@@ -2,10 +2,9 @@
 
 use semver::Version;
 use serde_json::Value;
-use windlass_cluster::dynamic::Served;
 use windlass_cluster::views::{
     ClusterNetwork, ClusterVersion, ConfigMap, DaemonSet, Infrastructure, MachineConfigPool, MutatingWebhooks, Namespace,
-    NetworkOperator, Node, NodeNetworkPolicy, NodeNetworkState, OvnConfig, SdnConfig, ValidatingWebhooks, Webhook,
+    NetworkOperator, Node, NodeNetworkPolicy, NodeNetworkState, OvnConfig, SdnConfig, Served, ValidatingWebhooks, Webhook,
 };
 use windlass_cluster::{CallError, Cluster, Query};
 

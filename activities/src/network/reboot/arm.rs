@@ -5,12 +5,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
 use windlass_cluster::exec::Purpose;
+use windlass_cluster::hosts::HostAccess;
 use windlass_cluster::views::Node;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
+use super::Boot;
 use super::daemon::{DAEMON, NAMESPACE};
 use super::host::{Found, Host};
-use super::{Boot, HostAccess};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::network::rbac::EXEC_ON_HOSTS;
 use crate::rbac::Permission;
@@ -56,7 +57,7 @@ impl Activity for ArmReboot {
 
     fn summary(&self) -> String {
         match &self.way {
-            HostAccess::Daemon => format!("reboot {} once, unless it already has", self.boot.node),
+            HostAccess::Daemon | HostAccess::Pod { .. } => format!("reboot {} once, unless it already has", self.boot.node),
             HostAccess::Ssh { user } => format!("reboot {} once over ssh as {user}, unless it already has", self.boot.node),
         }
     }
@@ -64,7 +65,9 @@ impl Activity for ArmReboot {
     fn requests(&self) -> Vec<String> {
         let (node, address) = (&self.boot.node, self.boot.addresses.first());
         vec![match &self.way {
-            HostAccess::Daemon => format!("EXEC {NAMESPACE}/{DAEMON} on {node}: systemd-run … systemctl reboot"),
+            HostAccess::Daemon | HostAccess::Pod { .. } => {
+                format!("EXEC {NAMESPACE}/{DAEMON} on {node}: systemd-run … systemctl reboot")
+            }
             HostAccess::Ssh { user } => {
                 let place = address.map_or_else(|| node.to_string(), ToString::to_string);
                 format!("ssh {user}@{place} sudo -n systemd-run … systemctl reboot")

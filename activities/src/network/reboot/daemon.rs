@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use windlass_cluster::exec::{Ended, Exec, Purpose};
+use windlass_cluster::command::Ended;
+use windlass_cluster::exec::{Exec, Purpose};
 use windlass_cluster::views::{Pod, View as _};
 use windlass_cluster::{Cluster, NodeName, Query};
 use windlass_engine::ActivityError;

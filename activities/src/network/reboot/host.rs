@@ -1,12 +1,14 @@
 //! A host, however it is told.
 
 use windlass_cluster::Cluster;
-use windlass_cluster::exec::{Ended, Purpose};
+use windlass_cluster::command::Ended;
+use windlass_cluster::exec::Purpose;
+use windlass_cluster::hosts::HostAccess;
 use windlass_engine::ActivityError;
 
+use super::Boot;
 use super::daemon::Daemon;
 use super::ssh::Login;
-use super::{Boot, HostAccess};
 
 /// A host that commands are run on.
 pub(super) enum Host<'a> {
@@ -28,6 +30,10 @@ impl<'a> Host<'a> {
         match way {
             HostAccess::Daemon => Daemon::on(cluster, &boot.node).await.map(Self::Daemon),
             HostAccess::Ssh { user } => Login::to(cluster, boot, user).map(Self::Ssh),
+            HostAccess::Pod { .. } => {
+                let message = "a reboot needs the machine-config daemon or ssh; plan again";
+                Err(ActivityError::permanent("bad-access", message))
+            }
         }
     }
 

@@ -86,7 +86,7 @@ impl CheckLogins {
             Ok(ssh) => ssh,
             Err(error) => return Some(error.message),
         };
-        let told = match ssh.say(&BOOT_ID).await {
+        let told = match ssh.read_file(BOOT_ID).await {
             Ok(told) => told,
             Err(failure) => return Some(in_words(&failure)),
         };

@@ -31,24 +31,3 @@ impl RebootWay {
         *self == Self::Daemon
     }
 }
-
-/// How commands are run on a host; histories that do not say it mean the daemon.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum HostAccess {
-    /// In the pod that the machine-config daemon has on it.
-    #[default]
-    Daemon,
-    /// Over the system's `ssh`.
-    Ssh {
-        /// Who logs in.
-        user: String,
-    },
-}
-
-impl HostAccess {
-    /// Whether it is the daemon, which is not written down.
-    pub fn is_daemon(&self) -> bool {
-        *self == Self::Daemon
-    }
-}

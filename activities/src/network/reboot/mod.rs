@@ -20,7 +20,7 @@ mod wait;
 pub use arm::{ArmReboot, RebootArmed};
 pub use boots::{Boot, Boots, ReadBoots};
 pub use login::{CheckLogins, Logins};
-pub use method::{HostAccess, RebootWay};
+pub use method::RebootWay;
 pub use nova::{RebootServer, ServerRebooted};
 pub use reachability::look_at_hosts;
 pub use servers::{CheckServers, HostServer, HostServers, ReadServers};

@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _};
-use windlass_cluster::hosts::{Hosts, answers};
 use windlass_cluster::openstack::{Resource as _, Server};
-use windlass_cluster::{ApiState, Cluster};
+use windlass_cluster::{ApiState, Cluster, ExternalTransport};
 use windlass_engine::{ActivityContext, Timestamp};
 
 use super::{AwaitReboots, Boot};
@@ -46,8 +45,9 @@ pub(super) async fn tell(cx: &ActivityContext<Cluster>, wait: &AwaitReboots, bud
         let api = pictures.borrow().api();
         if let ApiState::Lost { since, error } = api {
             let cluster = cx.world();
-            let ask = |address, port| cluster.answers(address, port, LIMIT).boxed();
+            let ask = |address, port| cluster.port_is_open(address, port, LIMIT).map(Some).boxed();
             let (seen, servers) = futures::future::join(look(&ask, &wait.boots), servers(cluster, wait)).await;
+            let seen = seen.unwrap_or_default();
             // It may be back by now.
             if matches!(pictures.borrow().api(), ApiState::Lost { .. }) {
                 cx.progress(format!("{}{seen}{servers}; {error}", away(since, cx.now(), budget)));
@@ -63,29 +63,27 @@ fn away(since: Timestamp, now: Timestamp, budget: Duration) -> String {
     format!("the API server has been unreachable for {minutes} min, waiting until {until}; ")
 }
 
-/// Says which hosts answer, for whoever has no connection to their cluster yet; nothing of a simulated one, which has no hosts.
-pub async fn look_at_hosts(hosts: &Hosts, boots: &[Boot]) -> Option<String> {
-    match hosts {
-        Hosts::Simulated => None,
-        Hosts::Real { .. } => Some(look(&|address, port| answers(address, port, LIMIT).boxed(), boots).await),
-    }
+/// Reports which hosts answer, without a connection to their cluster; `None` if the transport cannot tell.
+pub async fn look_at_hosts(external: &ExternalTransport, boots: &[Boot]) -> Option<String> {
+    look(&|address, port| external.port_is_open(address, port, LIMIT).boxed(), boots).await
 }
 
 /// Whether a port of a host takes a connection.
-type Ask<'a> = dyn Fn(IpAddr, u16) -> BoxFuture<'a, bool> + Sync + 'a;
+type Ask<'a> = dyn Fn(IpAddr, u16) -> BoxFuture<'a, Option<bool>> + Sync + 'a;
 
-async fn look<'a>(ask: &'a Ask<'a>, boots: &'a [Boot]) -> String {
+async fn look<'a>(ask: &'a Ask<'a>, boots: &'a [Boot]) -> Option<String> {
     let one = |boot: &'a Boot| {
-        async move {
-            let Some(address) = boot.addresses.first().copied() else { return Look { boot, ssh: false, api: None } };
-            let ssh = ask(address, SSH).await;
-            let api = if boot.control_plane { Some(ask(address, API).await) } else { None };
-            Look { boot, ssh, api }
-        }
-        .boxed()
+        let address = *boot.addresses.first()?;
+        let check = async move {
+            let ssh = ask(address, SSH).await?;
+            let api = if boot.control_plane { ask(address, API).await } else { None };
+            Some(Look { boot, ssh, api })
+        };
+        Some(check.boxed())
     };
-    let looks: Vec<_> = boots.iter().filter(|boot| !boot.addresses.is_empty()).map(one).collect();
-    in_words(&futures::stream::iter(looks).buffered(AT_ONCE).collect::<Vec<_>>().await)
+    let checks: Vec<_> = boots.iter().filter_map(one).collect();
+    let hosts: Vec<_> = futures::stream::iter(checks).buffered(AT_ONCE).collect().await;
+    Some(in_words(&hosts.into_iter().collect::<Option<Vec<_>>>()?))
 }
 
 /// What the cloud says of the hosts' servers, as the end of a line; nothing if no cloud is known.
@@ -187,11 +185,11 @@ mod tests {
     /// Seen to fail with: a port that nobody listens on said to answer.
     #[tokio::test]
     async fn a_port_answers_if_it_takes_a_connection() {
-        let cluster = testing::Server::healthy().cluster_with(Hosts::default()).await;
+        let cluster = testing::Server::healthy().cluster_with(ExternalTransport::default()).await;
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let at = listener.local_addr().unwrap();
-        assert!(cluster.answers(at.ip(), at.port(), LIMIT).await);
+        assert!(cluster.port_is_open(at.ip(), at.port(), LIMIT).await);
         drop(listener);
-        assert!(!cluster.answers(at.ip(), at.port(), LIMIT).await);
+        assert!(!cluster.port_is_open(at.ip(), at.port(), LIMIT).await);
     }
 }

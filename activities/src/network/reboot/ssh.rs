@@ -1,6 +1,7 @@
 //! A host by way of its address, over the system's `ssh`.
 
-use windlass_cluster::exec::{Ended, Purpose};
+use windlass_cluster::command::Ended;
+use windlass_cluster::exec::Purpose;
 use windlass_cluster::hosts::ssh::Ssh;
 use windlass_cluster::views::{Node, View as _};
 use windlass_cluster::{Cluster, Query};
@@ -10,7 +11,7 @@ use super::Boot;
 use super::host::Found;
 
 /// Which boot a host is in, by its kernel: no other host was ever in it.
-pub(super) const BOOT_ID: [&str; 2] = ["cat", "/proc/sys/kernel/random/boot_id"];
+pub(super) const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
 /// A host that somebody may log in to.
 pub(super) struct Login<'a> {
@@ -39,7 +40,7 @@ impl<'a> Login<'a> {
 
     /// Asks the host which boot it is in; a boot that is not the journaled one is looked for among the nodes.
     pub(super) async fn identify(&self) -> Result<Found, ActivityError> {
-        let told = self.command(&BOOT_ID, Purpose::Look).await?;
+        let told = self.command(&["cat", BOOT_ID], Purpose::Look).await?;
         let said = String::from_utf8_lossy(&told.stdout).trim().to_owned();
         if told.code != 0 || said.is_empty() {
             let message = format!("{} does not report its boot ID: {}", self.ssh.place(), told.in_words());

@@ -1,6 +1,5 @@
 use std::net::IpAddr;
 
-use kube::Resource as _;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{Pod, View as _};
 use windlass_cluster::{Cluster, NodeName, Query};
@@ -44,7 +43,7 @@ impl Activity for RemoveCentralPod {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("DELETE {}/… with its uid", Pod::url_path(&(), Some(self.namespace.as_str())))]
+        vec![format!("DELETE {}/… with its uid", Pod::RESOURCE.path(Some(self.namespace.as_str())))]
     }
 
     fn assumed(&self) -> Option<PodRemoved> {

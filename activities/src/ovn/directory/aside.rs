@@ -3,11 +3,13 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::exec::Purpose;
+use windlass_cluster::hosts::HostAccess;
 use windlass_cluster::{Cluster, NodeName};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::host::{Host, Place};
-use super::{DatabaseDirectory, HostAccess};
+use super::DatabaseDirectory;
+use super::host::Host;
+use super::place::Place;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::central::permitted;
 use crate::ovn::rbac::{REACH_DISK, READ_CENTRAL};
@@ -55,7 +57,7 @@ impl Activity for MoveDirectoryAside {
 
     fn requests(&self) -> Vec<String> {
         let directory = self.directory.clone().unwrap_or_default();
-        self.access.requests(self.place(&directory), &["mv", "-T", "-n", &directory.to_string(), &self.target(&directory)])
+        self.place(&directory).requests(&self.access, &["mv", "-T", "-n", &directory.to_string(), &self.target(&directory)])
     }
 
     fn assumed(&self) -> Option<DirectoryMoved> {

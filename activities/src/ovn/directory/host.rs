@@ -1,25 +1,16 @@
 //! A node's disk, however it is reached: opened only if the node is the one that is meant, and closed on every ending.
 
-use std::net::IpAddr;
-
-use windlass_cluster::exec::{Ended, Purpose};
+use windlass_cluster::Cluster;
+use windlass_cluster::command::Ended;
+use windlass_cluster::exec::Purpose;
+use windlass_cluster::hosts::HostAccess;
 use windlass_cluster::hosts::ssh::Ssh;
-use windlass_cluster::views::Node;
-use windlass_cluster::{Cluster, NodeName};
 use windlass_engine::{ActivityContext, ActivityError};
 
+use super::place::Place;
 use super::pod::HostPod;
-use super::{DatabaseDirectory, HostAccess, ssh};
-use crate::ovn::{Database, OvnNamespace};
-
-/// A node whose disk is needed.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Place<'a> {
-    pub(super) node: &'a NodeName,
-    pub(super) address: IpAddr,
-    pub(super) namespace: &'a OvnNamespace,
-    pub(super) directory: &'a DatabaseDirectory,
-}
+use super::{DatabaseDirectory, ssh};
+use crate::ovn::Database;
 
 /// A node's disk.
 pub(super) enum Host<'a> {
@@ -31,6 +22,10 @@ impl<'a> Host<'a> {
     /// Nothing is reached yet.
     pub(super) fn new(cx: &'a ActivityContext<Cluster>, place: Place<'a>, access: &'a HostAccess) -> Result<Self, ActivityError> {
         Ok(match access {
+            HostAccess::Daemon => {
+                let message = "the database directory can only be reached through a pod or ssh; plan again";
+                return Err(ActivityError::permanent("bad-access", message));
+            }
             HostAccess::Pod { image } => Self::Pod(HostPod::new(cx, place, image)),
             HostAccess::Ssh { user } => Self::Ssh(Ssh::new(cx.world(), place.address, user)?, place.directory),
         })
@@ -93,27 +88,5 @@ impl<'a> Host<'a> {
             }
         }
         Ok(owners)
-    }
-}
-
-impl Place<'_> {
-    /// Whether the cluster knows the node by this address.
-    pub(super) async fn check(self, cluster: &Cluster, access: &HostAccess) -> Result<(), ActivityError> {
-        let node: Option<Node> = cluster.get(None, self.node.as_str()).await?;
-        match (access, node) {
-            (_, Some(node)) if !node.internal_addresses().any(|address| address == self.address) => {
-                let has: Vec<String> = node.internal_addresses().map(|address| address.to_string()).collect();
-                Err(self.wrong(&format!("the cluster has it at {}", has.join(", "))))
-            }
-            (HostAccess::Pod { .. }, None) => Err(self.wrong("the cluster has no such node")),
-            // A node that has left the cluster may still be reached by its address, which it is asked for.
-            (HostAccess::Pod { .. }, Some(_)) | (HostAccess::Ssh { .. }, _) => Ok(()),
-        }
-    }
-
-    /// Nothing may be done to a host that is not the one that is meant.
-    pub(super) fn wrong(self, why: &str) -> ActivityError {
-        let message = format!("node {} is not the host at {}: {why}; nothing was changed; plan again", self.node, self.address);
-        ActivityError::permanent("wrong-host", message)
     }
 }

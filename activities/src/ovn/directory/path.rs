@@ -2,25 +2,15 @@
 
 use std::fmt;
 
-use k8s_openapi::api::apps::v1::DeploymentSpec;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
-use windlass_cluster::{Cluster, view};
+use windlass_cluster::Cluster;
+use windlass_cluster::views::{DeploymentMounts, PodMounts};
 use windlass_engine::ActivityError;
 
 use crate::ovn::OvnNamespace;
 use crate::ovn::look::CENTRAL;
 
 const MOUNT: &str = "/etc/ovn";
-
-/// A Deployment with its volumes, which the common view leaves out to keep lists of pods small.
-#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-struct FullDeployment {
-    metadata: ObjectMeta,
-    spec: DeploymentSpec,
-}
-view!(FullDeployment, Namespaced, "apps", "v1", "Deployment", "deployments");
 
 /// The absolute path of the databases' directory on a node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -46,8 +36,8 @@ impl DatabaseDirectory {
         namespace: &OvnNamespace,
         planned: Option<&Self>,
     ) -> Result<Self, ActivityError> {
-        let deployment: FullDeployment = cluster.must_get(Some(namespace.as_str()), CENTRAL).await?;
-        let why = match (Self::of(deployment.spec), planned) {
+        let deployment: DeploymentMounts = cluster.must_get(Some(namespace.as_str()), CENTRAL).await?;
+        let why = match (Self::of(&deployment.spec.template.spec), planned) {
             (Ok(found), Some(planned)) if found != *planned => {
                 format!("it was {planned} when this was planned and is {found} now")
             }
@@ -60,13 +50,11 @@ impl DatabaseDirectory {
         Err(ActivityError::permanent("directory-unreadable", message))
     }
 
-    fn of(spec: DeploymentSpec) -> Result<Self, String> {
-        let pod = spec.template.spec.unwrap_or_default();
-        let mut mounts =
-            pod.containers.iter().filter(|one| one.name == CENTRAL).flat_map(|one| one.volume_mounts.iter().flatten());
+    fn of(pod: &PodMounts) -> Result<Self, String> {
+        let mut mounts = pod.containers.iter().filter(|one| one.name == CENTRAL).flat_map(|one| &one.volume_mounts);
         let mount = mounts.find(|mount| mount.mount_path.trim_end_matches('/') == MOUNT);
         let mount = mount.ok_or_else(|| format!("nothing is mounted at {MOUNT}"))?;
-        let volume = pod.volumes.iter().flatten().find(|volume| volume.name == mount.name);
+        let volume = pod.volumes.iter().find(|volume| volume.name == mount.name);
         let host = volume.and_then(|volume| volume.host_path.as_ref()).filter(|_| mount.sub_path_expr.is_none());
         let host = host.ok_or_else(|| format!("the volume {} is not a fixed hostPath", mount.name))?;
         let path = format!("{}/{}", host.path, mount.sub_path.as_deref().unwrap_or_default());

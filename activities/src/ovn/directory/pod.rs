@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
-use windlass_cluster::exec::{Ended, Exec, Purpose};
+use windlass_cluster::command::Ended;
+use windlass_cluster::exec::{Exec, Purpose};
 use windlass_cluster::text::hex;
 use windlass_cluster::views::{Pod, View as _};
 use windlass_cluster::{CallError, Cluster};
 use windlass_engine::{ActivityContext, ActivityError};
 
-use super::host::Place;
+use super::place::Place;
 use crate::ovn::rollout::troubles;
 
 /// The image is on the node already, as a rule; if not, it is pulled, perhaps over a slow line. Shorter than an attempt may take, and

@@ -7,7 +7,7 @@ use windlass_cluster::exec::Purpose;
 use windlass_cluster::hosts::ssh::Ssh;
 use windlass_engine::ActivityError;
 
-use super::host::Place;
+use super::place::Place;
 
 /// Asks the host for its own addresses: a route or a table of hosts may lead elsewhere.
 pub(super) async fn check(ssh: &Ssh<'_>, place: Place<'_>) -> Result<(), ActivityError> {

@@ -1,6 +1,5 @@
 use std::time::Duration;
 
-use kube::Resource as _;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{Pod, View as _};
 use windlass_cluster::{Cluster, Query};
@@ -45,7 +44,7 @@ impl Activity for SweepHostPods {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("DELETE {}/windlass-host-… with its uid, if one is left", Pod::url_path(&(), Some(self.namespace.as_str())))]
+        vec![format!("DELETE {}/windlass-host-… with its uid, if one is left", Pod::RESOURCE.path(Some(self.namespace.as_str())))]
     }
 
     fn assumed(&self) -> Option<HostPodsSwept> {

@@ -1,6 +1,6 @@
 //! What a server says when it is told to take another one out.
 
-use windlass_cluster::exec::Ended;
+use windlass_cluster::command::Ended;
 
 /// What an answer means.
 #[derive(Clone, PartialEq, Eq, Debug)]

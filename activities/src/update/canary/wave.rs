@@ -176,7 +176,7 @@ impl ClusterActivity for CreateWavePool {
 
 /// Where pools are served.
 pub(super) fn collection() -> String {
-    <MachineConfigPool as kube::Resource>::url_path(&(), None)
+    MachineConfigPool::RESOURCE.path(None)
 }
 
 /// Whether a pool that is there is the one that this run makes.

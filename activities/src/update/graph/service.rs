@@ -5,25 +5,19 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use http::{Request, Uri, header};
+use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
-use kube::client::Body;
-use kube::{Client, Config};
-use windlass_cluster::transport::{Source, root_cause};
+use windlass_cluster::Cluster;
+use windlass_cluster::http_get::{HttpGet, HttpResponse};
 use windlass_cluster::views::{ConfigMap, Proxy};
-use windlass_cluster::{Call, Cluster};
 
 use super::{GraphQuery, UpdateGraph};
-use crate::update::health::ask::{Answer, send};
 
 /// The vendor's own update service, asked when the cluster names no other.
 const DEFAULT: &str = "https://api.openshift.com/api/upgrades_info/v1/graph";
 
 /// The graph for clusters whose payload has several architectures.
 const MULTI: &str = "multi";
-
-/// A server that is there takes the connection at once.
-const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
 /// The service works the graph out for each request.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
@@ -45,14 +39,7 @@ pub(crate) async fn fetch(
     let graph = |architecture: &str| {
         let path = path_and_query(&url, &query.text(architecture));
         async {
-            let body = if is_served_by(cluster, &url) {
-                let request = Request::get(path).header(header::ACCEPT, "application/json").body(Vec::new());
-                let call = Call { verb: "get", group: String::new(), resource: "graph".to_owned(), namespace: None, name: None };
-                let request = request.map_err(|error| error.to_string())?;
-                cluster.link.exchange(call, request).await.map_err(|error| error.to_string())
-            } else {
-                ask(cluster, &url, &path).await
-            };
+            let body = if cluster.serves(&url) { cluster.get_path("graph", path).await } else { ask(cluster, &url, &path).await };
             let body = body.map_err(|cause| format!("the update service {address} can't be reached from here: {cause}"))?;
             serde_json::from_slice::<UpdateGraph>(&body)
                 .map_err(|error| format!("the update service {address} did not return an update graph: {error}"))
@@ -68,16 +55,6 @@ pub(crate) async fn fetch(
         return Ok((multi, address.clone()));
     }
     Ok((found, address.clone()))
-}
-
-fn is_served_by(cluster: &Cluster, url: &Uri) -> bool {
-    match cluster.link.source {
-        Source::Given => true,
-        Source::Kubeconfig(_) => {
-            let server = cluster.link.address.parse::<Uri>().ok();
-            server.is_some_and(|server| server.authority() == url.authority())
-        }
-    }
 }
 
 /// An address without the user, password or query that it may hold.
@@ -136,7 +113,7 @@ impl ProxyPlace {
             // The client takes the environment's where the kubeconfig has none.
             Self::Kubeconfig => {
                 let environment = of_environment.and_then(|proxy| proxy_address(&proxy));
-                cluster.link.proxy.clone().filter(|proxy| Some(proxy) != environment.as_ref()).map(Some)
+                cluster.proxy().cloned().filter(|proxy| Some(proxy) != environment.as_ref()).map(Some)
             }
             Self::Environment => {
                 let without = first(&["no_proxy", "NO_PROXY"]).unwrap_or_default();
@@ -194,38 +171,47 @@ fn certificates(pem: &str) -> Vec<Vec<u8>> {
     decoded.filter_map(Result::ok).collect()
 }
 
-async fn attempt(cluster: &Cluster, url: &Uri, path: &str, proxy: Option<&Uri>, trusted: &mut Trusted) -> Result<Answer, String> {
-    let cause = match exchange(url, path, proxy, None).await {
+async fn attempt(
+    cluster: &Cluster,
+    url: &Uri,
+    path: &str,
+    proxy: Option<&Uri>,
+    trusted: &mut Trusted,
+) -> Result<HttpResponse, String> {
+    let cause = match exchange(cluster, url, path, proxy, None).await {
         Err(cause) if cause.contains("certificate") => cause,
         outcome => return outcome,
     };
     match trusted.read(cluster).await {
         Ok(authorities) if authorities.is_empty() => Err(cause),
-        Ok(authorities) => exchange(url, path, proxy, Some(authorities)).await,
+        Ok(authorities) => exchange(cluster, url, path, proxy, Some(authorities)).await,
         Err(unread) => Err(format!("{cause}, and the cluster's own CA bundle can't be read: {unread}")),
     }
 }
 
 /// One request on the same HTTP and TLS stack as the cluster's, without its credentials.
-async fn exchange(url: &Uri, path: &str, proxy: Option<&Uri>, authorities: Option<Vec<Vec<u8>>>) -> Result<Answer, String> {
+async fn exchange(
+    cluster: &Cluster,
+    url: &Uri,
+    path: &str,
+    proxy: Option<&Uri>,
+    authorities: Option<Vec<Vec<u8>>>,
+) -> Result<HttpResponse, String> {
     let base = base(url);
-    let mut config = Config::new(base.parse().map_err(|error| format!("{base:?} is not a valid address: {error}"))?);
-    config.default_retry = false;
-    config.connect_timeout = Some(CONNECT_LIMIT);
-    config.proxy_url = proxy.cloned();
-    config.root_cert = authorities;
-    // Reading the machine's certificates blocks.
-    let built = tokio::task::spawn_blocking(move || Client::try_from(config)).await;
-    let client = built.map_err(|error| error.to_string())?.map_err(|error| root_cause(&error))?;
-    let request = Request::get(path).header(header::ACCEPT, "application/json").body(Body::empty());
-    let answer = send(client, request.map_err(|error| error.to_string())?);
-    tokio::time::timeout(ANSWER_LIMIT, answer)
-        .await
-        .unwrap_or_else(|_| Err(format!("no answer within {} s", ANSWER_LIMIT.as_secs())))
+    let get = HttpGet {
+        server: base.parse().map_err(|error| format!("{base:?} is not a valid address: {error}"))?,
+        path,
+        accept: "application/json",
+        limit: ANSWER_LIMIT,
+        proxy: proxy.cloned(),
+        authorities,
+        ..HttpGet::default()
+    };
+    cluster.http_get(&get).await
 }
 
 /// The service says why in the field `value`.
-fn refusal(answer: &Answer) -> String {
+fn refusal(answer: &HttpResponse) -> String {
     let said = serde_json::from_slice::<serde_json::Value>(&answer.body).ok();
     let said = said.and_then(|said| said["value"].as_str().map(|text| format!(": {text}")));
     format!("it answered {}{}", answer.status, said.unwrap_or_default())

@@ -1,6 +1,7 @@
 use windlass_cluster::Cluster;
+use windlass_cluster::http_get::HttpResponse;
 
-use super::ask::{Access, Answer, ask, trimmed};
+use super::ask::{Access, ask, trimmed};
 use super::probe::Finding;
 use super::spec::HttpProbe;
 
@@ -18,7 +19,7 @@ pub(super) async fn look(cluster: &Cluster, probe: &HttpProbe) -> Finding {
     }
 }
 
-fn judge(who: String, probe: &HttpProbe, answer: &Answer) -> Finding {
+fn judge(who: String, probe: &HttpProbe, answer: &HttpResponse) -> Finding {
     let (code, body) = (answer.status.as_u16(), String::from_utf8_lossy(&answer.body));
     // Error pages repeat the path that was asked for.
     let shown = if probe.url_file.is_some() { String::new() } else { format!(": {}", trimmed(&body)) };
@@ -42,7 +43,7 @@ mod tests {
         let check = |code: u16, body: &str, expect: &str| {
             let url = "https://shop.example.com/".to_owned();
             let probe = HttpProbe { url, url_file: None, expect_status: 200, contains: Some("ready".to_owned()), ca_file: None };
-            let answer = Answer { status: StatusCode::from_u16(code).unwrap(), body: body.as_bytes().to_vec() };
+            let answer = HttpResponse { status: StatusCode::from_u16(code).unwrap(), body: body.as_bytes().to_vec() };
             assert_eq!(judge("http shop".to_owned(), &probe, &answer).to_string(), expect);
         };
         check(200, "all ready", "http shop: answered 200");

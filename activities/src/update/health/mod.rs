@@ -2,7 +2,7 @@
 //!
 //! A specification holds references to secrets, a token's file and never a token: it stands in the journal as it is.
 
-pub(crate) mod ask;
+mod ask;
 mod command;
 mod http_probe;
 mod probe;

@@ -2,8 +2,9 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use windlass_cluster::Cluster;
+use windlass_cluster::http_get::HttpResponse;
 
-use super::ask::{Access, Answer, ask, trimmed};
+use super::ask::{Access, ask, trimmed};
 use super::probe::Finding;
 use super::spec::PrometheusProbe;
 
@@ -51,7 +52,7 @@ pub(super) async fn look(cluster: &Cluster, probe: &PrometheusProbe) -> Finding 
     }
 }
 
-fn read(answer: &Answer) -> Result<Vec<Alert>, String> {
+fn read(answer: &HttpResponse) -> Result<Vec<Alert>, String> {
     let reply: Result<Reply, _> = serde_json::from_slice(&answer.body);
     match (answer.status.as_u16(), reply) {
         (401 | 403, _) => Err(format!("it answered {}; name a token_file that may read alerts", answer.status.as_u16())),
@@ -120,7 +121,7 @@ mod tests {
     fn critical_alerts_stop_and_those_that_may_fire_are_named() {
         let check = |alerts: &[serde_json::Value], expect: &str| {
             let body = json!({"status": "success", "data": {"alerts": alerts}}).to_string().into_bytes();
-            let alerts = read(&Answer { status: StatusCode::OK, body }).unwrap();
+            let alerts = read(&HttpResponse { status: StatusCode::OK, body }).unwrap();
             assert_eq!(judge(alerts, &["TargetDown".to_owned()]).to_string(), expect);
         };
         check(&[], "alerts: no critical alert is firing");
@@ -152,7 +153,7 @@ mod tests {
     #[test]
     fn an_answer_that_is_none_is_not_read_as_no_alerts() {
         let check = |code: u16, body: &str, expect: &str| {
-            let answer = Answer { status: StatusCode::from_u16(code).unwrap(), body: body.as_bytes().to_vec() };
+            let answer = HttpResponse { status: StatusCode::from_u16(code).unwrap(), body: body.as_bytes().to_vec() };
             let error = read(&answer).unwrap_err();
             assert!(error.contains(expect), "{error}");
         };

@@ -2,9 +2,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::encoding::read_secret;
 use windlass_cluster::{PlainHttp, shell};
 
-use super::ask::read_secret;
 use crate::parse::{one_or_many, read_yaml};
 
 /// Each probe is asked at once with all others; more than this is a monitoring system, which has alerts.
@@ -154,18 +154,6 @@ impl HealthProbes {
     /// Whether there is nothing to ask.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
-    }
-
-    /// The same probes on a simulated cluster: its own alerts are asked, and nothing outside of it.
-    #[must_use]
-    pub fn simulated(&self) -> Self {
-        let prometheus = self.prometheus.as_ref().map(|probe| PrometheusProbe {
-            url: "http://simulated/prometheus".to_owned(),
-            token_file: None,
-            ca_file: None,
-            allow: probe.allow.clone(),
-        });
-        Self { prometheus, ..Self::default() }
     }
 
     /// Refuses what can be seen to be wrong without asking anybody.

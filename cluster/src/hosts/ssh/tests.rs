@@ -1,16 +1,37 @@
-use std::path::Path;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
+use futures::future::BoxFuture;
 use windlass_engine::FailureKind;
 
 use super::*;
-use crate::hosts::Hosts;
+use crate::external::{ExternalTransport, HostTransport};
 use crate::testing::{Fault, Server, script};
+use crate::transport::Link;
 
 /// An `ssh` that notes what it is given and runs the remote command here, as the host's shell would.
 fn ssh(folder: &Path, body: &str) -> PathBuf {
     let log = folder.join("log");
     let begin = format!("printf '%s|' \"$@\" >> {}; for last; do :; done", log.display());
     script(folder, "ssh", &format!("{begin}\n{body}"))
+}
+
+struct NoSsh;
+
+impl HostTransport for NoSsh {
+    fn has_ssh(&self) -> bool {
+        false
+    }
+
+    fn run<'a>(&'a self, _: &'a Link, _: SshCommand<'a>) -> BoxFuture<'a, Result<Ended, Failure>> {
+        unreachable!()
+    }
+
+    fn port_is_open<'a>(&self, _: Option<&'a Link>, _: SocketAddr, _: Duration) -> BoxFuture<'a, Option<bool>> {
+        unreachable!()
+    }
 }
 
 const RUN: &str = "eval \"$last\"";
@@ -25,8 +46,8 @@ async fn words_reach_the_host_as_they_are() {
     let words = ["printf", "%s/", "a b", "it's", "$(id)", "*"];
     let ended = root.command(&words, Purpose::Look).await.unwrap();
     assert_eq!((String::from_utf8(ended.stdout).unwrap().as_str(), ended.code), ("a b/it's/$(id)/*/", 0));
-    let core = Ssh::new(&cluster, address, "core").unwrap();
-    assert_eq!(core.arguments(&["ls"]).last().map(String::as_str), Some("'sudo' '-n' '--' 'ls'"));
+    let core = SshCommand { address, user: "core", words: &["ls"] };
+    assert_eq!(core.arguments().last().map(String::as_str), Some("'sudo' '-n' '--' 'ls'"));
     let log = std::fs::read_to_string(folder.path().join("log")).unwrap();
     assert!(log.starts_with("-o|BatchMode=yes|-o|ConnectTimeout=10|"), "{log}");
     assert!(log.contains("|-a|-x|-o|ClearAllForwardings=yes|-l|root|--|172.18.0.5|'printf'"), "{log}");
@@ -52,7 +73,9 @@ async fn an_act_whose_end_was_not_heard_is_unknown() {
     let look = error(Purpose::Look).await;
     assert_eq!(look.kind, FailureKind::Transient);
     assert!(look.message.contains("Permission denied; `ssh root@10.0.0.1` must log in"), "{look}");
-    let absent = Ssh { program: None, ..Ssh::new(&cluster, "10.0.0.1".parse().unwrap(), "root").unwrap() };
+    let external = ExternalTransport { hosts: Arc::new(NoSsh), ..ExternalTransport::default() };
+    let cluster = Server::healthy().cluster_with(external).await;
+    let absent = Ssh::new(&cluster, "10.0.0.1".parse().unwrap(), "root").unwrap();
     assert_eq!(absent.command(&["ls"], Purpose::Look).await.unwrap_err().code, "no-ssh");
 }
 
@@ -63,10 +86,8 @@ async fn an_act_whose_end_was_not_heard_is_unknown() {
 async fn no_real_host_is_reached_from_a_simulated_cluster() {
     let server = Server::healthy();
     let cluster = server.cluster().await;
-    assert_eq!(cluster.link.hosts, Hosts::Simulated);
     server.fail_all(Some(Fault::Code(504)));
     let ssh = Ssh::new(&cluster, "127.0.0.1".parse().unwrap(), "root").unwrap();
-    assert!(ssh.program.is_none());
     let refused = ssh.command(&["true"], Purpose::Look).await.unwrap_err();
     assert!(refused.message.contains("the server answered 504"), "{refused}");
 }

@@ -1,10 +1,11 @@
 use windlass_cluster::NodeName;
+use windlass_cluster::hosts::HostAccess;
 use windlass_cluster::testing::{Server, script};
 use windlass_engine::FailureKind;
 
 use super::*;
 use crate::ovn::OvnNamespace;
-use crate::ovn::directory::{DatabaseDirectory, HostAccess};
+use crate::ovn::directory::DatabaseDirectory;
 
 const RUN: &str = "case $last in *hostname*) echo '172.18.0.5 fd00::5';; *) exit 1;; esac";
 
@@ -42,6 +43,6 @@ fn a_plan_shows_what_is_done_over_ssh() {
     let access = HostAccess::Ssh { user: "root".to_owned() };
     let (namespace, directory) = (&OvnNamespace::default(), &DatabaseDirectory::default());
     let place = Place { node: &"a".into(), address: "10.0.0.1".parse().unwrap(), namespace, directory };
-    let lines = access.requests(place, &["mv", "-T", "-n", "x", "y"]);
+    let lines = place.requests(&access, &["mv", "-T", "-n", "x", "y"]);
     assert_eq!(lines, ["ssh root@10.0.0.1 mv -T -n x y"]);
 }

@@ -1,0 +1,302 @@
+//! Typed reads and writes.
+//!
+//! The generic methods only choose a parser. Requests are built and sent by non-generic functions
+//! that return boxed futures, so they are compiled once, and callers' futures stay small.
+
+use std::error::Error;
+
+use futures::future::BoxFuture;
+use http::{Request, header};
+use kube::core::params::{GetParams, ListParams};
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::{Value, json};
+use windlass_engine::ActivityError;
+
+use crate::client::Cluster;
+use crate::error::{Call, CallError};
+use crate::transport::{ApiResponse, unreadable};
+use crate::views::{Pod, Served, View};
+
+/// Who writes, as it stands in the managed fields of what we change.
+pub const FIELD_MANAGER: &str = "windlass";
+
+/// Objects a page: a large cluster's nodes come in a few pages of a megabyte or two each.
+const PAGE: u32 = 500;
+
+/// A change to an object: only the fields that change.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Patch {
+    /// A merge patch (RFC 7386).
+    Merge(Value),
+    /// A JSON patch (RFC 6902); its `test` operations are preconditions.
+    Json(Value),
+}
+
+/// Which objects to list.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Query {
+    /// Only in this namespace.
+    pub namespace: Option<String>,
+    /// A field selector: `spec.nodeName=worker-0`.
+    pub fields: Option<String>,
+    /// A label selector: `!olm.copiedFrom`.
+    pub labels: Option<String>,
+}
+
+const JSON: &str = "application/json";
+
+/// How much of each object the server returns.
+#[derive(Clone, Copy)]
+pub(crate) enum Projection {
+    Full,
+    Metadata,
+}
+
+/// Only the lease's own writes are exempt: they are what the fence checks.
+#[derive(Clone, Copy)]
+enum Fencing {
+    Enforced,
+    Exempt,
+}
+
+type CallFuture<'a, T> = BoxFuture<'a, Result<T, CallError>>;
+
+/// Consumes a page of a list and returns its continue token.
+type PageHandler<'a> = dyn FnMut(&ApiResponse) -> Result<Option<String>, CallError> + Send + 'a;
+
+impl Cluster {
+    /// Reads one object; `None` if it does not exist.
+    pub async fn get<K: View>(&self, namespace: Option<&str>, name: &str) -> Result<Option<K>, CallError> {
+        let response = self.send_get(K::RESOURCE, namespace, name, Projection::Full).await?;
+        response.map(|response| self.observe(&response)).transpose()
+    }
+
+    /// Reads one object's metadata; the rest of it does not leave the server.
+    pub async fn get_metadata<K: View>(&self, namespace: Option<&str>, name: &str) -> Result<Option<K>, CallError> {
+        let response = self.send_get(K::RESOURCE, namespace, name, Projection::Metadata).await?;
+        response.map(|response| self.observe(&response)).transpose()
+    }
+
+    /// Reads an object that must exist.
+    pub async fn must_get<K: View>(&self, namespace: Option<&str>, name: &str) -> Result<K, ActivityError> {
+        match self.send_get(K::RESOURCE, namespace, name, Projection::Full).await? {
+            Some(response) => Ok(self.observe(&response)?),
+            None => Err(not_found(K::RESOURCE.plural, name)),
+        }
+    }
+
+    /// Lists objects, page by page.
+    pub async fn list<K: View>(&self, query: &Query) -> Result<Vec<K>, CallError> {
+        let mut objects = Vec::new();
+        self.send_list(K::RESOURCE, query, Projection::Full, &mut |page| append(&mut objects, page)).await?;
+        Ok(objects)
+    }
+
+    /// Lists the metadata of objects, page by page.
+    pub async fn list_metadata<K: View>(&self, query: &Query) -> Result<Vec<K>, CallError> {
+        let mut objects = Vec::new();
+        self.send_list(K::RESOURCE, query, Projection::Metadata, &mut |page| append(&mut objects, page)).await?;
+        Ok(objects)
+    }
+
+    /// Lists objects of a kind that not every cluster serves; none if it does not.
+    pub async fn list_if_served<K: View>(&self, query: &Query) -> Result<Vec<K>, CallError> {
+        match self.list(query).await {
+            Err(error) if error.is_not_found() => Ok(Vec::new()),
+            outcome => outcome,
+        }
+    }
+
+    /// Changes one object and returns it as it then is.
+    pub async fn patch<K: View>(&self, namespace: Option<&str>, name: &str, patch: &Patch) -> Result<K, CallError> {
+        self.observe(&self.send_patch(K::RESOURCE, namespace, name, patch, Fencing::Enforced).await?)
+    }
+
+    /// As [`Cluster::patch`], past the fence: for the lease itself.
+    pub(crate) async fn patch_unfenced<K: View>(
+        &self,
+        namespace: Option<&str>,
+        name: &str,
+        patch: &Patch,
+    ) -> Result<K, CallError> {
+        self.send_patch(K::RESOURCE, namespace, name, patch, Fencing::Exempt).await?.parse(K::from_json)
+    }
+
+    /// Creates one object from its whole text and returns it.
+    pub async fn create<K: View>(&self, namespace: Option<&str>, object: &Value) -> Result<K, CallError> {
+        self.send_create(K::RESOURCE, namespace, object, Fencing::Enforced).await?.parse(K::from_json)
+    }
+
+    /// As [`Cluster::create`], past the fence: for the lease itself.
+    pub(crate) async fn create_unfenced<K: View>(&self, namespace: Option<&str>, object: &Value) -> Result<K, CallError> {
+        self.send_create(K::RESOURCE, namespace, object, Fencing::Exempt).await?.parse(K::from_json)
+    }
+
+    /// Deletes the one object that has this uid.
+    pub async fn delete<K: View>(&self, namespace: Option<&str>, name: &str, uid: &str) -> Result<(), CallError> {
+        self.send_delete(K::RESOURCE, namespace, name, uid).await?.parse(ignore)
+    }
+
+    /// Evicts the one pod that has this uid, if its budgets allow.
+    pub async fn evict(&self, namespace: &str, name: &str, uid: &str) -> Result<(), CallError> {
+        let eviction = json!({
+            "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"namespace": namespace, "name": name},
+            "deleteOptions": {"preconditions": {"uid": uid}},
+        });
+        let url = format!("{}/{name}/eviction", Pod::RESOURCE.path(Some(namespace)));
+        let request = with_body(Request::post(url), JSON, &eviction);
+        let mut call = Pod::RESOURCE.call("create", Some(namespace), Some(name));
+        call.resource.push_str("/eviction");
+        self.send(call, request).await?.parse(ignore)
+    }
+
+    /// Posts a `SelfSubjectRulesReview`. It changes nothing, so it needs no lease.
+    pub async fn review_rules<T: DeserializeOwned>(&self, spec: &Value) -> Result<T, CallError> {
+        self.send_review("SelfSubjectRulesReview", spec).await?.parse(|text| serde_json::from_str(text))
+    }
+
+    /// Posts a `SelfSubjectAccessReview`. It changes nothing, so it needs no lease.
+    pub async fn review_access<T: DeserializeOwned>(&self, spec: &Value) -> Result<T, CallError> {
+        self.send_review("SelfSubjectAccessReview", spec).await?.parse(|text| serde_json::from_str(text))
+    }
+
+    /// Parses an object and records its generation, so that waits ignore older snapshots.
+    fn observe<K: View>(&self, response: &ApiResponse) -> Result<K, CallError> {
+        let object = response.parse(K::from_json)?;
+        self.link.floor.note(K::RESOURCE.plural, object.meta());
+        Ok(object)
+    }
+
+    pub(crate) fn send_get(
+        &self,
+        resource: Served<'_>,
+        namespace: Option<&str>,
+        name: &str,
+        projection: Projection,
+    ) -> CallFuture<'_, Option<ApiResponse>> {
+        let base = kube::core::Request::new(resource.path(namespace));
+        let request = match projection {
+            Projection::Full => base.get(name, &GetParams::default()),
+            Projection::Metadata => base.get_metadata(name, &GetParams::default()),
+        };
+        let response = self.send(resource.call("get", namespace, Some(name)), request);
+        Box::pin(async move {
+            match response.await {
+                Err(error) if error.is_not_found() => Ok(None),
+                outcome => outcome.map(Some),
+            }
+        })
+    }
+
+    pub(crate) fn send_list<'a>(
+        &'a self,
+        resource: Served<'a>,
+        query: &'a Query,
+        projection: Projection,
+        on_page: &'a mut PageHandler<'a>,
+    ) -> CallFuture<'a, ()> {
+        let namespace = query.namespace.as_deref();
+        let base = kube::core::Request::new(resource.path(namespace));
+        let mut params = ListParams {
+            limit: Some(PAGE),
+            field_selector: query.fields.clone(),
+            label_selector: query.labels.clone(),
+            ..ListParams::default()
+        };
+        Box::pin(async move {
+            loop {
+                let request = match projection {
+                    Projection::Full => base.list(&params),
+                    Projection::Metadata => base.list_metadata(&params),
+                };
+                let page = self.send(resource.call("list", namespace, None), request).await?;
+                params.continue_token = on_page(&page)?.filter(|token| !token.is_empty());
+                if params.continue_token.is_none() {
+                    return Ok(());
+                }
+            }
+        })
+    }
+
+    fn send_patch(
+        &self,
+        resource: Served<'_>,
+        namespace: Option<&str>,
+        name: &str,
+        patch: &Patch,
+        fencing: Fencing,
+    ) -> CallFuture<'_, ApiResponse> {
+        let (content_type, body) = match patch {
+            Patch::Merge(body) => ("application/merge-patch+json", body),
+            Patch::Json(body) => ("application/json-patch+json", body),
+        };
+        let url = format!("{}/{name}?fieldManager={FIELD_MANAGER}", resource.path(namespace));
+        let request = with_body(Request::patch(url), content_type, body);
+        self.send_with(resource.call("patch", namespace, Some(name)), request, fencing)
+    }
+
+    fn send_create(
+        &self,
+        resource: Served<'_>,
+        namespace: Option<&str>,
+        object: &Value,
+        fencing: Fencing,
+    ) -> CallFuture<'_, ApiResponse> {
+        let url = format!("{}?fieldManager={FIELD_MANAGER}", resource.path(namespace));
+        self.send_with(resource.call("create", namespace, None), with_body(Request::post(url), JSON, object), fencing)
+    }
+
+    fn send_delete(&self, resource: Served<'_>, namespace: Option<&str>, name: &str, uid: &str) -> CallFuture<'_, ApiResponse> {
+        let options = json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": uid}});
+        let url = format!("{}/{name}", resource.path(namespace));
+        self.send(resource.call("delete", namespace, Some(name)), with_body(Request::delete(url), JSON, &options))
+    }
+
+    fn send_review(&self, kind: &str, spec: &Value) -> CallFuture<'_, ApiResponse> {
+        let plural = format!("{}s", kind.to_lowercase());
+        let resource = Served { api_version: "authorization.k8s.io/v1", plural: &plural };
+        let review = json!({"apiVersion": resource.api_version, "kind": kind, "spec": spec});
+        self.send(resource.call("create", None, None), with_body(Request::post(resource.path(None)), JSON, &review))
+    }
+
+    fn send(&self, call: Call, request: Result<Request<Vec<u8>>, impl Error>) -> CallFuture<'_, ApiResponse> {
+        self.send_with(call, request, Fencing::Enforced)
+    }
+
+    fn send_with(
+        &self,
+        call: Call,
+        request: Result<Request<Vec<u8>>, impl Error>,
+        fencing: Fencing,
+    ) -> CallFuture<'_, ApiResponse> {
+        let request = request.map_err(|error| unreadable(&call, &error));
+        Box::pin(async move {
+            let body = match fencing {
+                Fencing::Enforced => self.link.exchange(call.clone(), request?).await,
+                Fencing::Exempt => self.link.exchange_unfenced(None, call.clone(), request?).await,
+            };
+            if body.as_ref().is_err_and(CallError::is_unauthorized) {
+                self.renew_login().await;
+            }
+            ApiResponse::new(call, body?)
+        })
+    }
+}
+
+fn with_body(request: http::request::Builder, content_type: &str, body: &Value) -> http::Result<Request<Vec<u8>>> {
+    request.header(header::CONTENT_TYPE, content_type).body(body.to_string().into_bytes())
+}
+
+fn append<K: View>(objects: &mut Vec<K>, response: &ApiResponse) -> Result<Option<String>, CallError> {
+    let mut page = response.parse(K::page_from_json)?;
+    objects.append(&mut page.items);
+    Ok(page.metadata.continue_token)
+}
+
+fn ignore(text: &str) -> serde_json::Result<()> {
+    serde_json::from_str(text).map(|_: IgnoredAny| ())
+}
+
+fn not_found(plural: &str, name: &str) -> ActivityError {
+    ActivityError::permanent("not-found", format!("{plural}/{name} does not exist on this cluster"))
+}

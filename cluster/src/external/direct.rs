@@ -1,0 +1,147 @@
+//! The real network and the system's `ssh`.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use http::Uri;
+use kube::{Client, Config};
+use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
+use windlass_engine::ActivityError;
+
+use super::{HostTransport, HttpTransport, SSH_FAILED, SSH_MISSING, SshCommand};
+use crate::command::{Ended, find, output};
+use crate::connect::error::root_cause;
+use crate::encoding::read_secret;
+use crate::error::Failure;
+use crate::openstack::{CloudAccess, clouds};
+use crate::plain_http::PlainHttp;
+use crate::transport::Link;
+
+/// A jump host lets ten unfinished logins wait (`MaxStartups` of OpenSSH) and refuses some of those beyond.
+const MOST_LOGINS: usize = 8;
+
+/// What is done over ssh takes no time; a host that does not answer is given up before.
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// Asks for nothing, and notices a host that is gone.
+const OPTIONS: [&str; 8] =
+    ["-o", "BatchMode=yes", "-o", "ConnectTimeout=10", "-o", "ServerAliveInterval=5", "-o", "ServerAliveCountMax=3"];
+
+/// The hosts get neither the agent nor a display nor ports, whatever the user's configuration says.
+const NO_FORWARDING: [&str; 4] = ["-a", "-x", "-o", "ClearAllForwardings=yes"];
+
+/// Why `ssh` may not get through, in its own words. Nothing else of its output is repeated: a `ProxyCommand` writes there, too.
+const CAUSES: [&str; 11] = [
+    "Permission denied",
+    "Host key verification failed",
+    "Too many authentication failures",
+    "Could not resolve hostname",
+    "No route to host",
+    "Network is unreachable",
+    "Connection refused",
+    "Connection timed out",
+    "Connection reset",
+    "Connection closed",
+    "closed by remote host",
+];
+
+pub(super) struct DirectHosts {
+    /// Overrides the `ssh` on the PATH.
+    ssh: Option<PathBuf>,
+    logins: Semaphore,
+}
+
+impl DirectHosts {
+    pub(super) fn new(ssh: Option<PathBuf>) -> Self {
+        Self { ssh, logins: Semaphore::new(MOST_LOGINS) }
+    }
+
+    fn program(&self) -> Option<PathBuf> {
+        self.ssh.clone().or_else(|| find("ssh"))
+    }
+}
+
+impl HostTransport for DirectHosts {
+    fn has_ssh(&self) -> bool {
+        self.program().is_some()
+    }
+
+    fn run<'a>(&'a self, _: &'a Link, command: SshCommand<'a>) -> BoxFuture<'a, Result<Ended, Failure>> {
+        Box::pin(async move {
+            let program = self.program().ok_or_else(|| Failure::NotSent(SSH_MISSING.to_owned()))?;
+            // The semaphore is never closed.
+            let _permit = self.logins.acquire().await;
+            let ended = output(&program, &command.arguments(), LIMIT).await?;
+            if ended.code != SSH_FAILED {
+                return Ok(ended);
+            }
+            let printed = ended.in_words();
+            let cause = CAUSES.into_iter().find(|cause| printed.contains(cause)).unwrap_or("ssh failed (exit status: 255)");
+            Ok(Ended { stdout: Vec::new(), stderr: cause.into(), code: SSH_FAILED })
+        })
+    }
+
+    fn port_is_open<'a>(&self, _: Option<&'a Link>, address: SocketAddr, limit: Duration) -> BoxFuture<'a, Option<bool>> {
+        Box::pin(async move {
+            let connection = tokio::time::timeout(limit, TcpStream::connect(address)).await;
+            Some(matches!(connection, Ok(Ok(_))))
+        })
+    }
+}
+
+impl SshCommand<'_> {
+    pub(crate) fn arguments(&self) -> Vec<String> {
+        let address = self.address.to_string();
+        // Only root may do what is done there; `sudo` must not ask either.
+        let sudo: &[&str] = if self.user == "root" { &[] } else { &["sudo", "-n", "--"] };
+        let remote: Vec<String> = sudo.iter().chain(self.words).map(|word| quoted(word)).collect();
+        let own = OPTIONS.into_iter().chain(NO_FORWARDING).chain(["-l", self.user, "--", &address]);
+        own.map(str::to_owned).chain([remote.join(" ")]).collect()
+    }
+}
+
+/// A word as the host's shell reads it as itself.
+fn quoted(word: &str) -> String {
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
+pub(super) struct DirectHttp;
+
+impl HttpTransport for DirectHttp {
+    fn client(&self, mut config: Config) -> BoxFuture<'_, Result<Client, String>> {
+        // Retries are the engine's, and are journaled.
+        config.default_retry = false;
+        Box::pin(async move {
+            // Reading the certificates blocks.
+            let built = tokio::task::spawn_blocking(move || Client::try_from(config)).await;
+            built.map_err(|error| error.to_string())?.map_err(|error| root_cause(&error))
+        })
+    }
+
+    fn is_api_server(&self, api: &Link, url: &Uri) -> bool {
+        api.address.parse::<Uri>().is_ok_and(|server| server.authority() == url.authority())
+    }
+
+    fn check_encrypted(&self, allowed: &PlainHttp, url: &str) -> Result<(), String> {
+        allowed.check(url)
+    }
+
+    fn check_ca_file(&self, path: &str) -> Result<(), String> {
+        match std::fs::metadata(path).map(|file| file.len()) {
+            Err(error) => Err(format!("the certificates file {path} cannot be read: {error}")),
+            Ok(0) => Err(format!("the certificates file {path} is empty")),
+            Ok(_) => Ok(()),
+        }
+    }
+
+    fn read_token(&self, path: &str) -> Result<Option<String>, String> {
+        read_secret(path, "token").map(Some)
+    }
+
+    fn cloud_access<'a>(&self, name: &'a str) -> BoxFuture<'a, Result<CloudAccess, ActivityError>> {
+        Box::pin(clouds::find(name))
+    }
+}

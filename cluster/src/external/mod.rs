@@ -1,0 +1,103 @@
+//! The transport for everything that is not the API server: hosts, the cloud, other HTTP servers.
+//!
+//! It is chosen once, when a cluster is connected. No other code asks whether a cluster is simulated.
+
+mod direct;
+mod simulated;
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use http::Uri;
+use kube::{Client, Config};
+use windlass_engine::ActivityError;
+
+use self::direct::{DirectHosts, DirectHttp};
+use self::simulated::{InMemoryHttp, SimulatedHosts};
+use crate::command::Ended;
+use crate::error::Failure;
+use crate::openstack::CloudAccess;
+use crate::plain_http::PlainHttp;
+use crate::transport::Link;
+
+/// How hosts and HTTP servers are reached. The default uses the network and `ssh` from the PATH.
+#[derive(Clone)]
+pub struct ExternalTransport {
+    pub(crate) hosts: Arc<dyn HostTransport>,
+    pub(crate) http: Arc<dyn HttpTransport>,
+}
+
+impl Default for ExternalTransport {
+    fn default() -> Self {
+        Self::with_hosts(DirectHosts::new(None))
+    }
+}
+
+impl ExternalTransport {
+    /// Runs `program` instead of `ssh`.
+    pub fn with_ssh(program: PathBuf) -> Self {
+        Self::with_hosts(DirectHosts::new(Some(program)))
+    }
+
+    /// Lets the simulator's API server answer for the hosts, whose addresses may belong to real machines.
+    pub fn simulated_hosts() -> Self {
+        Self::with_hosts(SimulatedHosts)
+    }
+
+    /// Whether a port accepts a connection; `None` if the hosts are only reachable through the API server.
+    pub async fn port_is_open(&self, address: IpAddr, port: u16, limit: Duration) -> Option<bool> {
+        self.hosts.port_is_open(None, (address, port).into(), limit).await
+    }
+
+    /// Sends every HTTP request to `client`, whatever its address.
+    pub(crate) fn serving_http_from(self, client: Client) -> Self {
+        Self { http: Arc::new(InMemoryHttp(client)), ..self }
+    }
+
+    fn with_hosts(hosts: impl HostTransport + 'static) -> Self {
+        Self { hosts: Arc::new(hosts), http: Arc::new(DirectHttp) }
+    }
+}
+
+pub(crate) const SSH_MISSING: &str = "ssh is not on the PATH; install it, or plan again with another way to the hosts";
+
+/// The exit code of `ssh` when it cannot connect or log in.
+pub(crate) const SSH_FAILED: i32 = 255;
+
+/// A command to run as root on a host.
+#[derive(Clone, Copy)]
+pub(crate) struct SshCommand<'a> {
+    pub(crate) address: IpAddr,
+    pub(crate) user: &'a str,
+    pub(crate) words: &'a [&'a str],
+}
+
+/// Not fenced: callers check the lease first.
+pub(crate) trait HostTransport: Send + Sync {
+    fn has_ssh(&self) -> bool;
+
+    fn run<'a>(&'a self, api: &'a Link, command: SshCommand<'a>) -> BoxFuture<'a, Result<Ended, Failure>>;
+
+    fn port_is_open<'a>(&self, api: Option<&'a Link>, address: SocketAddr, limit: Duration) -> BoxFuture<'a, Option<bool>>;
+}
+
+/// Not fenced: callers check the lease first.
+pub(crate) trait HttpTransport: Send + Sync {
+    fn client(&self, config: Config) -> BoxFuture<'_, Result<Client, String>>;
+
+    /// Whether the API server itself serves `url`.
+    fn is_api_server(&self, api: &Link, url: &Uri) -> bool;
+
+    /// Refuses to send credentials to `url` unencrypted, unless the user allowed it.
+    fn check_encrypted(&self, allowed: &PlainHttp, url: &str) -> Result<(), String>;
+
+    fn check_ca_file(&self, path: &str) -> Result<(), String>;
+
+    /// Reads a bearer token; `None` if this transport needs none.
+    fn read_token(&self, path: &str) -> Result<Option<String>, String>;
+
+    fn cloud_access<'a>(&self, name: &'a str) -> BoxFuture<'a, Result<CloudAccess, ActivityError>>;
+}

@@ -1,0 +1,94 @@
+//! Transports that reach nothing but the simulator.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use http::{Request, Uri, header};
+use kube::{Client, Config};
+use serde::Deserialize;
+use serde_json::json;
+use windlass_engine::ActivityError;
+
+use super::{HostTransport, HttpTransport, SshCommand};
+use crate::command::Ended;
+use crate::error::{Call, Failure};
+use crate::openstack::CloudAccess;
+use crate::plain_http::PlainHttp;
+use crate::transport::Link;
+
+const HOSTS_PATH: &str = "/sim/hosts";
+
+pub(super) struct SimulatedHosts;
+
+#[derive(Deserialize)]
+struct SimulatedOutput {
+    stdout: String,
+    stderr: String,
+    code: i32,
+}
+
+impl HostTransport for SimulatedHosts {
+    fn has_ssh(&self) -> bool {
+        true
+    }
+
+    fn run<'a>(&'a self, api: &'a Link, command: SshCommand<'a>) -> BoxFuture<'a, Result<Ended, Failure>> {
+        let request = Request::post(format!("{HOSTS_PATH}/{}/commands", command.address))
+            .header(header::CONTENT_TYPE, "application/json")
+            .body(json!({ "words": command.words }).to_string().into());
+        Box::pin(async move {
+            let body = send(api, "create", command.address, request).await?;
+            let SimulatedOutput { stdout, stderr, code } =
+                serde_json::from_slice(&body).map_err(|error| Failure::Unreadable(error.to_string()))?;
+            Ok(Ended { stdout: stdout.into_bytes(), stderr: stderr.into_bytes(), code })
+        })
+    }
+
+    fn port_is_open<'a>(&self, api: Option<&'a Link>, address: SocketAddr, _: Duration) -> BoxFuture<'a, Option<bool>> {
+        let request = Request::get(format!("{HOSTS_PATH}/{}/{}", address.ip(), address.port())).body(Vec::new());
+        Box::pin(async move { Some(send(api?, "get", address.ip(), request).await.is_ok()) })
+    }
+}
+
+async fn send(
+    api: &Link,
+    verb: &'static str,
+    address: IpAddr,
+    request: http::Result<Request<Vec<u8>>>,
+) -> Result<Vec<u8>, Failure> {
+    let request = request.map_err(|error| Failure::NotSent(error.to_string()))?;
+    let call =
+        Call { verb, group: String::new(), resource: "hosts".to_owned(), namespace: None, name: Some(address.to_string()) };
+    api.exchange_unfenced(None, call, request).await.map_err(|error| error.failure)
+}
+
+/// One in-process service answers for every address. The user's credentials are never read.
+pub(super) struct InMemoryHttp(pub(super) Client);
+
+impl HttpTransport for InMemoryHttp {
+    fn client(&self, _: Config) -> BoxFuture<'_, Result<Client, String>> {
+        Box::pin(async { Ok(self.0.clone()) })
+    }
+
+    fn is_api_server(&self, _: &Link, _: &Uri) -> bool {
+        true
+    }
+
+    fn check_encrypted(&self, _: &PlainHttp, _: &str) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn check_ca_file(&self, _: &str) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn read_token(&self, _: &str) -> Result<Option<String>, String> {
+        Ok(None)
+    }
+
+    fn cloud_access<'a>(&self, _: &'a str) -> BoxFuture<'a, Result<CloudAccess, ActivityError>> {
+        let message = "no OpenStack cloud is configured for this cluster";
+        Box::pin(async move { Err(ActivityError::permanent("no-cloud", message)) })
+    }
+}

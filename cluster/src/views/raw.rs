@@ -1,0 +1,44 @@
+//! Views that keep every field, for backups and comparisons.
+
+use kube::core::ObjectMeta;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use super::view;
+
+macro_rules! raw_view {
+    ($name:ident, $group:literal, $kind:literal, $plural:literal) => {
+        #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+        #[serde(default)]
+        pub struct $name {
+            pub metadata: ObjectMeta,
+            #[serde(flatten)]
+            pub rest: Map<String, Value>,
+        }
+        view!($name, Cluster, $group, "v1", $kind, $plural);
+    };
+}
+
+raw_view!(RawClusterNetwork, "config.openshift.io", "Network", "networks");
+raw_view!(RawNetworkOperator, "operator.openshift.io", "Network", "networks");
+raw_view!(RawNodeNetworkPolicy, "nmstate.io", "NodeNetworkConfigurationPolicy", "nodenetworkconfigurationpolicies");
+
+impl RawNetworkOperator {
+    pub fn spec(&self) -> &Value {
+        self.rest.get("spec").unwrap_or(&Value::Null)
+    }
+}
+
+impl RawNodeNetworkPolicy {
+    /// Without what only the server sets, so that it can be created anew.
+    pub fn to_create(&self) -> Value {
+        let mut object = self.rest.clone();
+        object.remove("status");
+        object.insert("apiVersion".to_owned(), json!("nmstate.io/v1"));
+        object.insert("kind".to_owned(), json!("NodeNetworkConfigurationPolicy"));
+        let metadata = &self.metadata;
+        let kept = json!({"name": metadata.name, "labels": metadata.labels, "annotations": metadata.annotations});
+        object.insert("metadata".to_owned(), kept);
+        Value::Object(object)
+    }
+}

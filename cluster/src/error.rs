@@ -200,6 +200,14 @@ impl From<CallError> for ActivityError {
     }
 }
 
+/// Makes a failed precondition transient: the object changed since it was read, so read it again.
+pub fn retry_on_conflict(error: CallError) -> ActivityError {
+    if error.is_precondition() {
+        return ActivityError::transient("conflict", format!("{} changed since it was read: {error}", error.call));
+    }
+    error.into()
+}
+
 #[cfg(test)]
 mod tests {
     use windlass_engine::FailureKind::{Permanent, Transient, Unknown};

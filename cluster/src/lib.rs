@@ -66,7 +66,7 @@ pub use api::{FIELD_MANAGER, Patch, Query};
 pub use client::{Cluster, Settings};
 pub use connect::error::ConnectError;
 pub use connect::kubeconfig::Connection;
-pub use error::{Call, CallError, Failure, classify};
+pub use error::{Call, CallError, Failure, classify, retry_on_conflict};
 pub use external::ExternalTransport;
 pub use ids::{Channel, ClusterId, HealthCheckName, NodeName, PoolName, RenderedConfig, ServerId};
 pub use limiter::CallBudget;

@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 use windlass_activities::preflight::Preflight;
 use windlass_activities::update::graph::UNREAD;
-use windlass_activities::update::release::{Hop, Minor, Release};
+use windlass_activities::update::path::Hop;
+use windlass_activities::update::release::{Minor, Release};
 use windlass_activities::update::target::{CheckDisconnected, ResolveTarget, Target, Wanted};
 use windlass_cluster::shell::quote;
 use windlass_cluster::{Channel, PoolName};

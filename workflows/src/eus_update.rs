@@ -4,7 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::update::graph::UNREAD;
-use windlass_activities::update::release::{Hop, Minor, Release, ResolvePath, UpdatePath};
+use windlass_activities::update::path::{Hop, ResolvePath, UpdatePath};
+use windlass_activities::update::release::{Minor, Release};
 use windlass_cluster::{Channel, PoolName};
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 

@@ -11,6 +11,7 @@ use windlass_cluster::views::{Budget, Pod, View};
 use windlass_engine::Timestamp;
 
 use super::{Concern, Reason};
+use crate::text::list;
 
 /// A drain that lasts longer is reported as slow even if nothing is found that blocks it: most end within two to four minutes.
 const SLOW_DRAIN: Duration = Duration::from_secs(10 * 60);
@@ -177,10 +178,9 @@ fn deadline(pod: &Pod) -> Option<Timestamp> {
 
 /// `pod a`, `pods a, b, c and 2 more`.
 fn named(kind: &str, names: &[String]) -> String {
-    let first = names.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
+    let first = list::and_more(names, NAMED);
     let plural = if names.len() == 1 { "" } else { "s" };
-    let more = if names.len() > NAMED { format!(" and {} more", names.len() - NAMED) } else { String::new() };
-    format!("{kind}{plural} {first}{more}")
+    format!("{kind}{plural} {first}")
 }
 
 fn full_name<K: View>(object: &K) -> String {

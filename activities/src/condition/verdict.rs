@@ -3,6 +3,8 @@ use std::fmt;
 use windlass_cluster::NodeName;
 use windlass_engine::Timestamp;
 
+use crate::text::list;
+
 /// What a condition says of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Verdict {
@@ -122,9 +124,7 @@ const NAMED: usize = 4;
 
 /// The first reasons, each in words, and how many are left out.
 pub fn told(reasons: &[Reason]) -> Vec<String> {
-    let more = reasons.len().saturating_sub(NAMED);
-    let named = reasons.iter().take(NAMED).map(ToString::to_string);
-    named.chain((more > 0).then(|| format!("and {more} more"))).collect()
+    list::entries(reasons, NAMED)
 }
 
 impl Verdict {

@@ -6,6 +6,8 @@ use std::fmt;
 use windlass_cluster::views::{Budget, Pod, View as _};
 use windlass_cluster::{CallError, Cluster, NodeName, Query};
 
+use crate::text::list;
+
 /// What keeps a node from draining.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BlockedDrain {
@@ -50,8 +52,7 @@ impl fmt::Display for BlockedDrain {
 }
 
 fn named(pods: &[String]) -> String {
-    let first = pods.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
-    if pods.len() > NAMED { format!("{first} and {} more", pods.len() - NAMED) } else { first }
+    list::and_more(pods, NAMED)
 }
 
 /// Looks at the pods of one node and the budgets of their namespaces.

@@ -13,8 +13,8 @@ use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::exposed::exposed;
-use super::inventory::{KuryrInventory, KuryrNet, KuryrRouter, KuryrTrunk, Named, TAG_PREFIX, tag_of};
-use super::remains::{KuryrRemains, node_rules, unused_ips};
+use super::inventory::{KuryrInventory, KuryrNet, KuryrRemains, KuryrRouter, KuryrTrunk, Named, TAG_PREFIX, carries, tag_of};
+use super::remains::{node_rules, unused_ips};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::kuryr::rbac::READ_KURYR;
 use crate::rbac::Permission;
@@ -185,11 +185,6 @@ async fn complete<R: Resource>(
 
 fn service_network(cluster: &str) -> String {
     format!("{cluster}-kuryr-service-network")
-}
-
-/// Whether an object carries a tag.
-pub(super) fn carries<R: Resource>(object: &R, tag: &str) -> bool {
-    object.tags().iter().any(|own| own == tag)
 }
 
 /// From what is named and what is there to what is Kuryr's and this cluster's.

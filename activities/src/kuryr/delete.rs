@@ -9,7 +9,8 @@ use windlass_cluster::openstack::{Balancer, CallFailed, Cloud, Network, Resource
 use windlass_cluster::shell::quote;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe};
 
-use super::capture::{carries, namespace_networks, needed_for, routed_by};
+use super::capture::{namespace_networks, needed_for, routed_by};
+use super::inventory::carries;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;

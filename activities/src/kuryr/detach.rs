@@ -4,10 +4,10 @@ use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::Cluster;
-use windlass_cluster::openstack::{CallFailed, Network, Port, Resource, Router, Subnet, Trunk};
+use windlass_cluster::openstack::{CallFailed, Network, Port, Resource as _, Router, Subnet, Trunk};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::capture::carries;
+use super::inventory::carries;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::Permission;
 

@@ -1,10 +1,11 @@
 //! Everything of Kuryr's in the cloud, by id.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::openstack::Resource;
 
-use super::remains::KuryrRemains;
+use super::exposed::ExposedService;
 
 /// What precedes a cluster's name in its tag.
 pub(super) const TAG_PREFIX: &str = "openshiftClusterID=";
@@ -166,6 +167,33 @@ fn union<T>(a: Vec<T>, b: Vec<T>, id: impl Fn(&T) -> String, mut merge: impl FnM
         }
     }
     all.into_values().collect()
+}
+
+/// What a person has to take care of after the migration.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct KuryrRemains {
+    /// The services of type `LoadBalancer`.
+    pub exposed: Vec<ExposedService>,
+    /// Kuryr's floating IPs that nothing else uses or requests, each named by its address.
+    pub floating_ips: Vec<Named>,
+    /// The ids of the rules that admit Kuryr's pods and load balancers, by the name of their security group.
+    pub rules: BTreeMap<String, Vec<String>>,
+}
+
+impl KuryrRemains {
+    pub(super) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The address that each service had under Kuryr.
+    pub fn addresses_before(&self) -> BTreeMap<String, String> {
+        self.exposed.iter().filter_map(|service| Some((service.name.clone(), service.before.clone()?))).collect()
+    }
+}
+
+/// Whether an object carries a tag.
+pub(super) fn carries<R: Resource>(object: &R, tag: &str) -> bool {
+    object.tags().iter().any(|own| own == tag)
 }
 
 #[cfg(test)]

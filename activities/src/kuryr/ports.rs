@@ -5,12 +5,13 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
-use windlass_cluster::openstack::{CallFailed, Network, Port, Resource};
+use windlass_cluster::openstack::{CallFailed, Network, Port, Resource as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::capture::carries;
+use super::inventory::carries;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::Permission;
+use crate::text::list;
 
 /// How many deletions may be under way at a time, as in the vendor's text: Neutron serves other clusters, too.
 const AT_A_TIME: usize = 20;
@@ -118,13 +119,12 @@ fn ours(network: &str, ports: Vec<Port>, tag: &str) -> Result<Vec<Port>, Activit
         return Ok(ours);
     }
     let named: Vec<String> =
-        others.iter().take(NAMED).map(|port| format!("{} ({:?}, of {:?})", port.id, port.name, port.device_owner)).collect();
-    let more = if others.len() > NAMED { ", …" } else { "" };
+        others.iter().map(|port| format!("{} ({:?}, of {:?})", port.id, port.name, port.device_owner)).collect();
     let message = format!(
-        "{} ports of network {network} do not have the tag {tag}: {}{more}; nothing was deleted; check them with `openstack \
+        "{} ports of network {network} do not have the tag {tag}: {}; nothing was deleted; check them with `openstack \
          port show`, delete or tag them, then retry",
         others.len(),
-        named.join(", ")
+        list::with_ellipsis(&named, NAMED)
     );
     Err(ActivityError::permanent("not-ours", message))
 }

@@ -11,9 +11,8 @@ use windlass_cluster::views::{ClusterNetwork, Service};
 use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::capture::carries;
 use super::exposed::{ExposedService, exposed};
-use super::inventory::{Named, tag_of};
+use super::inventory::{KuryrRemains, Named, carries, tag_of};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::kuryr::rbac::{LIST_SERVICES, READ_NETWORK};
 use crate::rbac::Permission;
@@ -32,28 +31,6 @@ const FROM_SERVICES: [(u16, u16); 2] = [(2379, 2379), (6443, 6443)];
 const ADDRESS_MINUTES: u64 = 10;
 
 const PAUSE: Duration = Duration::from_secs(20);
-
-/// What a person has to take care of after the migration.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct KuryrRemains {
-    /// The services of type `LoadBalancer`.
-    pub exposed: Vec<ExposedService>,
-    /// Kuryr's floating IPs that nothing else uses or requests, each named by its address.
-    pub floating_ips: Vec<Named>,
-    /// The ids of the rules that admit Kuryr's pods and load balancers, by the name of their security group.
-    pub rules: BTreeMap<String, Vec<String>>,
-}
-
-impl KuryrRemains {
-    pub(super) fn is_empty(&self) -> bool {
-        *self == Self::default()
-    }
-
-    /// The address that each service had under Kuryr.
-    pub fn addresses_before(&self) -> BTreeMap<String, String> {
-        self.exposed.iter().filter_map(|service| Some((service.name.clone(), service.before.clone()?))).collect()
-    }
-}
 
 /// Waits a limited time for services to get their addresses, and reports them with what the clean-up did not delete.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

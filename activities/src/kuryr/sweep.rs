@@ -9,6 +9,7 @@ use super::inventory::{KuryrInventory, tag_of};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::kuryr::rbac::READ_KURYR;
 use crate::rbac::Permission;
+use crate::text::list;
 
 /// What the clean-up deletes.
 const DELETED: &str = "Kuryr's networks, load balancers, security groups and subnet pools";
@@ -92,9 +93,8 @@ fn in_words(left: &KuryrInventory) -> Vec<String> {
         ("subnet pools", left.pools.iter().map(|one| one.id.as_str()).collect()),
     ];
     let words = |(kind, ids): (&str, Vec<&str>)| {
-        let more = if ids.len() > NAMED { ", …" } else { "" };
-        let named = ids.iter().take(NAMED).copied().collect::<Vec<_>>().join(", ");
-        (!ids.is_empty()).then(|| format!("{} {kind} ({named}{more})", ids.len()))
+        let named = list::with_ellipsis(&ids, NAMED);
+        (!ids.is_empty()).then(|| format!("{} {kind} ({named})", ids.len()))
     };
     kinds.into_iter().filter_map(words).collect()
 }

@@ -7,6 +7,8 @@ use ipnet::IpNet;
 use serde::Deserialize;
 use windlass_cluster::views::{ConfigMap, HostInterface, HostRoute, Node, NodeNetworkState, View as _};
 
+use crate::text::list;
+
 /// Where the installer left its own configuration.
 pub(super) const INSTALL_CONFIG: (&str, &str) = ("kube-system", "cluster-config-v1");
 const KEY: &str = "install-config";
@@ -114,8 +116,7 @@ pub(super) fn default_interface(state: &NodeNetworkState) -> Option<&HostInterfa
 }
 
 fn some(hosts: &[String]) -> String {
-    let names = hosts.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
-    if hosts.len() > NAMED { format!("{names} and {} more", hosts.len() - NAMED) } else { names }
+    list::and_more(hosts, NAMED)
 }
 
 #[cfg(test)]

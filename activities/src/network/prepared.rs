@@ -11,6 +11,7 @@ use super::{CLUSTER, NetworkPlugin};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::network::rbac::READ_OPERATOR;
 use crate::rbac::{MACHINE_CONFIG, Permission, on};
+use crate::text::list;
 use crate::text::requests::ASSUMED;
 
 /// The unit that makes the host's bridges before the kubelet starts.
@@ -69,14 +70,9 @@ impl Activity for CheckPrepared {
             );
             return Err(ActivityError::permanent("taken-back", message));
         }
-        let more = troubles.len().saturating_sub(NAMED);
-        let more = if more > 0 { format!("; and {more} more") } else { String::new() };
-        let named = troubles.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join("; ");
+        let named = list::entries(&troubles, NAMED).join("; ");
         let advice = "see `oc describe node` and the log of its machine-config-daemon, fix the cause, then retry";
-        Err(ActivityError::transient(
-            "not-prepared",
-            format!("not every node is prepared for {}: {named}{more}; {advice}", self.to),
-        ))
+        Err(ActivityError::transient("not-prepared", format!("not every node is prepared for {}: {named}; {advice}", self.to)))
     }
 }
 

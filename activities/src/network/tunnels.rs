@@ -15,6 +15,7 @@ use super::reboot::Boot;
 use super::settings::GENEVE_PORT;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{Permission, on};
+use crate::text::list;
 
 /// A cloud's services answer a few dozen requests a second.
 const AT_ONCE: usize = 8;
@@ -117,15 +118,14 @@ impl CheckTunnels {
             |to: &Place| places.iter().find(|from| from.name != to.name && !hears(to, from)).map(|from| (to.clone(), from));
         let deaf: Vec<(Place, &Place)> = places.iter().filter_map(deaf).collect();
         let Some((first, from)) = deaf.first() else { return Vec::new() };
-        let names: Vec<&str> = deaf.iter().take(NAMED).map(|(to, _)| to.name.as_str()).collect();
-        let more = if deaf.len() > NAMED { ", …" } else { "" };
+        let names: Vec<&str> = deaf.iter().map(|(to, _)| to.name.as_str()).collect();
         let group = first.groups.iter().flatten().next().map_or("GROUP", String::as_str);
         vec![format!(
-            "cloud {} blocks UDP {port} to {}{more} from some nodes, such as from {}: OVN-Kubernetes needs it; run `openstack \
+            "cloud {} blocks UDP {port} to {} from some nodes, such as from {}: OVN-Kubernetes needs it; run `openstack \
              security group rule create --protocol udp --dst-port {port} --remote-ip RANGE {group}` with the nodes' CIDR as \
              RANGE",
             self.cloud,
-            names.join(", "),
+            list::with_ellipsis(&names, NAMED),
             from.name
         )]
     }

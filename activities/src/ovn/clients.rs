@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_cluster::views::{DaemonSet, Deployment, PodTemplate, View as _};
-use windlass_cluster::{Cluster, Patch, Query};
+use windlass_cluster::{Cluster, Patch, Query, retry_on_conflict};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::OvnNamespace;
@@ -19,7 +19,6 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::NAMESPACE;
 use crate::ovn::rbac::{PATCH_DEPLOYMENT, READ_DEPLOYMENT, READ_SET};
 use crate::rbac::{Permission, within};
-use crate::update::machine_health::changed_meanwhile;
 
 pub use pods::{ListStalePods, OvsPod, RestartOvsPod};
 pub use rollout::{AwaitClient, ClientRolledOut};
@@ -215,7 +214,7 @@ impl Activity for SetDatabaseAddresses {
             return Err(changed(client, &told.addresses, &self.addresses));
         }
         let patch = self.patch(told.change(&self.addresses));
-        found.patch(cx.world(), &patch).await.map_err(changed_meanwhile)?;
+        found.patch(cx.world(), &patch).await.map_err(retry_on_conflict)?;
         Ok(AddressesSet { already: false })
     }
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::{Deployment, Node, Pod, View as _};
-use windlass_cluster::{Cluster, Patch, Query};
+use windlass_cluster::{Cluster, Patch, Query, retry_on_conflict};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::OvnNamespace;
@@ -13,7 +13,6 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::rbac::{DELETE_POD, LIST_PODS, PATCH_DEPLOYMENT, READ_DEPLOYMENT};
 use crate::rbac::{Permission, on};
 use crate::text::requests::patch_line;
-use crate::update::machine_health::changed_meanwhile;
 
 const MONITOR: &str = "kube-ovn-monitor";
 
@@ -59,7 +58,7 @@ impl Activity for MoveMonitor {
         let Some(Deployment { spec, .. }) = cluster.get(namespace, MONITOR).await? else { return Ok(moved) };
         let switch = self.switch_to.as_ref().map(|label| switch_patch(&spec.template.spec, label)).unwrap_or_default();
         if !switch.is_empty() {
-            cluster.patch::<Deployment>(namespace, MONITOR, &Patch::Json(switch.into())).await.map_err(changed_meanwhile)?;
+            cluster.patch::<Deployment>(namespace, MONITOR, &Patch::Json(switch.into())).await.map_err(retry_on_conflict)?;
         }
         let labels: Vec<String> = spec.selector.match_labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let query = Query { namespace: namespace.map(str::to_owned), labels: Some(labels.join(",")), fields: None };

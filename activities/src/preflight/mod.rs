@@ -33,6 +33,7 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::drain::predict;
 use crate::preflight::rbac::{OPTIONAL_READS, REQUIRED_READS};
 use crate::rbac::{Permission, READ_GATES};
+use crate::text::list;
 use crate::text::plural::count;
 use crate::update::deadline::signer_permissions;
 use crate::update::health::PrometheusProbe;
@@ -158,9 +159,8 @@ pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
 /// How many things of one kind a line names.
 const NAMED: usize = 6;
 
-fn named<T: std::borrow::Borrow<str>>(names: &[T]) -> String {
-    let first = names.iter().take(NAMED).map(std::borrow::Borrow::borrow).collect::<Vec<&str>>().join(", ");
-    if names.len() > NAMED { format!("{first} and {} more", names.len() - NAMED) } else { first }
+fn named(names: &[impl std::fmt::Display]) -> String {
+    list::and_more(names, NAMED)
 }
 
 impl Preflight {

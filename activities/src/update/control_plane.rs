@@ -3,14 +3,13 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_cluster::views::{ClusterVersion, HistoryEntry};
-use windlass_cluster::{Cluster, Patch, Snapshot};
+use windlass_cluster::{Cluster, Patch, Snapshot, retry_on_conflict};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe, Timestamp};
 
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Verdict, acceptance_limit, control_plane_done};
 use crate::rbac::{PATCH_VERSION, Permission, READ_VERSION, WAIT};
 use crate::text::requests::{ASSUMED, patch_line};
-use crate::update::machine_health::changed_meanwhile;
 use crate::update::release::Release;
 use crate::wait::{Wait, wait_for};
 
@@ -156,7 +155,7 @@ impl Activity for RequestUpdate {
             Standing::Foreign(evidence) => return Err(ActivityError::permanent("retargeted", evidence)),
             Standing::Untouched(_) => {
                 let patch = Patch::Json(self.request(&version));
-                let asked: ClusterVersion = cx.world().patch(None, "version", &patch).await.map_err(changed_meanwhile)?;
+                let asked: ClusterVersion = cx.world().patch(None, "version", &patch).await.map_err(retry_on_conflict)?;
                 format!("spec.desiredUpdate names it since generation {}", UpdateState::of(&asked).generation)
             }
         };

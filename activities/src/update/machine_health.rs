@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::{MachineHealthCheck, View as _};
-use windlass_cluster::{CallError, Cluster, HealthCheckName, Patch, Query};
+use windlass_cluster::{CallError, Cluster, HealthCheckName, Patch, Query, retry_on_conflict};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, RunId};
 
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
@@ -207,7 +207,7 @@ impl Activity for ResumeHealthCheck {
         let outcome = resumption(found.as_ref(), &owner);
         if outcome == HealthCheckResumed::Resumed {
             let patch = unpause(&owner);
-            cx.world().patch::<MachineHealthCheck>(Some(NAMESPACE), name, &patch).await.map_err(changed_meanwhile)?;
+            cx.world().patch::<MachineHealthCheck>(Some(NAMESPACE), name, &patch).await.map_err(retry_on_conflict)?;
         }
         Ok(outcome)
     }
@@ -238,14 +238,6 @@ fn resumption(check: Option<&MachineHealthCheck>, owner: &str) -> HealthCheckRes
         Some(by) if by == owner => HealthCheckResumed::Resumed,
         Some(by) => HealthCheckResumed::PausedByOther { paused_by: by.to_owned() },
     }
-}
-
-/// A `test` that failed says that the object moved between the look and the act: look again.
-pub(crate) fn changed_meanwhile(error: CallError) -> ActivityError {
-    if error.is_precondition() {
-        return ActivityError::transient("conflict", format!("{} changed since it was read: {error}", error.call));
-    }
-    error.into()
 }
 
 #[cfg(test)]

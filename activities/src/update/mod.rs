@@ -1,6 +1,6 @@
 //! OpenShift updates.
 //!
-//! In the order of an EUS-to-EUS update: [`release`] pins both hops along the update [`graph`],
+//! In the order of an EUS-to-EUS update: [`path`] pins both hops along the update [`graph`],
 //! [`channel`] selects the channel, [`machine_health`] and [`pool`] pause remediation and workers,
 //! [`control_plane`] requests each hop, [`admin_ack`] records acknowledgements between the hops,
 //! and [`verify`] checks the result.
@@ -18,6 +18,7 @@ pub(crate) mod image_mode;
 pub mod inventory;
 pub mod machine_health;
 pub mod node_health;
+pub mod path;
 pub mod pool;
 pub mod release;
 pub mod target;

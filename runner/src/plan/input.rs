@@ -3,7 +3,7 @@
 use windlass_activities::ovn::check::CheckCentral;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::health::HealthProbes;
-use windlass_activities::update::release::ResolvePath;
+use windlass_activities::update::path::ResolvePath;
 use windlass_activities::update::target::ResolveTarget;
 use windlass_activities::windows::Calendar;
 use windlass_cluster::PoolName;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta};
 use serde_json::{Value, json};
 use windlass_activities::preflight::{CheckVerdict, Preflight};
-use windlass_activities::update::release::ResolvePath;
+use windlass_activities::update::path::ResolvePath;
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::control::{Request, What};
 use windlass_engine::journal::MemoryJournal;

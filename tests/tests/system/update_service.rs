@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
-use windlass_activities::update::release::{ResolvePath, UpdatePath};
+use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_cluster::{Cluster, Connection};
 use windlass_engine::{Activity as _, ActivityContext, ActivityError, Attempt, CommandId, RunId, SystemClock};
 use windlass_sim::shape::Extra;

@@ -8,14 +8,14 @@ pub(crate) mod report;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::kuryr::KuryrInventory;
 use windlass_activities::kuryr::capture::CaptureKuryr;
 use windlass_activities::kuryr::delete::DeleteCloudObject;
 use windlass_activities::kuryr::detach::{DetachSubnet, RemoveSubPorts};
 use windlass_activities::kuryr::finalizers::{DeleteGatewayService, RemoveFinalizers};
 use windlass_activities::kuryr::ports::DeletePorts;
-use windlass_activities::kuryr::remains::{KuryrRemains, ReportRemains};
+use windlass_activities::kuryr::remains::ReportRemains;
 use windlass_activities::kuryr::sweep::SweepKuryr;
+use windlass_activities::kuryr::{KuryrInventory, KuryrRemains};
 use windlass_activities::network::NetworkPlugin;
 use windlass_engine::{Gate, WorkflowContext, WorkflowResult};
 
@@ -24,7 +24,6 @@ use crate::limits::WAIT_RETRIES;
 use crate::network_migration::{AdoptionOutcome, MigrationRun, NetworkMigrated, NetworkMigration};
 use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::{HEALTH_CHECK_ACTIVITIES, TemporaryChanges};
-
 use clean_up::CleanUp;
 
 const ACTIVITIES: &[Activities] = &[Activities::Always(cards![

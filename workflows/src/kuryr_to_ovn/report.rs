@@ -1,8 +1,7 @@
 //! What people read about Kuryr's resources: in the plan, at the gate, and at the end.
 
-use windlass_activities::kuryr::KuryrInventory;
 use windlass_activities::kuryr::exposed::{AddressSource, ExposedService};
-use windlass_activities::kuryr::remains::KuryrRemains;
+use windlass_activities::kuryr::{KuryrInventory, KuryrRemains};
 use windlass_cluster::shell::{join, quote};
 
 use super::CLEAN_UP_GATE;

@@ -5,8 +5,9 @@
 use serde::Serialize;
 use windlass_activities::update::canary::{AwaitWaveHealthy, ChooseWaves, Wave, Waves};
 use windlass_activities::update::control_plane::AwaitControlPlane;
+use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_activities::update::pool::{AwaitPool, ListPools, PoolState};
-use windlass_activities::update::release::{Release, ResolvePath, UpdatePath};
+use windlass_activities::update::release::Release;
 use windlass_activities::update::target::{ResolveTarget, Target};
 use windlass_engine::foresee::{Asked, Deed, Foreseen};
 use windlass_engine::{Effect, Timestamp};

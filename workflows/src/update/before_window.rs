@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use windlass_activities::update::control_plane::ReadUpdateState;
-use windlass_activities::update::release::Hop;
+use windlass_activities::update::path::Hop;
 use windlass_engine::{WorkflowContext, WorkflowResult};
 
 use super::UpdateRun;

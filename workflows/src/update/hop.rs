@@ -5,7 +5,8 @@ use std::time::Duration;
 use windlass_activities::update::admin_ack::{self, AcknowledgeGate, ReadGates};
 use windlass_activities::update::channel::AwaitUpdatesRetrieved;
 use windlass_activities::update::control_plane::{AwaitControlPlane, ReadUpdateState, RequestUpdate, UpdateState};
-use windlass_activities::update::release::{Hop, Minor, Release, ResolveHop};
+use windlass_activities::update::path::{Hop, ResolveHop};
+use windlass_activities::update::release::{Minor, Release};
 use windlass_activities::update::target::CheckRisks;
 use windlass_engine::{Gate, Timestamp, WorkflowContext, WorkflowResult};
 

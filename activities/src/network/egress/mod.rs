@@ -18,6 +18,7 @@ use windlass_cluster::{CallError, Cluster};
 
 use super::NetworkPlugin;
 use super::settings::Features;
+use crate::text::list;
 use crate::text::plural::count;
 use ovn::OvnEgress;
 use sdn::SdnEgress;
@@ -274,9 +275,8 @@ fn rule_in_words(rule: &EgressRule) -> String {
 }
 
 /// The first few by name.
-pub(super) fn named<T: AsRef<str>>(names: &[T]) -> String {
-    let first = names.iter().take(NAMED).map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
-    if names.len() > NAMED { format!("{first} and {} more", names.len() - NAMED) } else { first }
+pub(super) fn named<T: std::fmt::Display>(names: &[T]) -> String {
+    list::and_more(names, NAMED)
 }
 
 #[cfg(test)]

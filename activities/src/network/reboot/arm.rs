@@ -10,8 +10,9 @@ use windlass_cluster::views::Node;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
 use super::Boot;
+use super::boots::Found;
 use super::daemon::{DAEMON, NAMESPACE};
-use super::host::{Found, Host};
+use super::host::Host;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::network::rbac::EXEC_ON_HOSTS;
 use crate::rbac::Permission;

@@ -97,3 +97,11 @@ impl ClusterActivity for ReadBoots {
         Spread::REQUEST
     }
 }
+
+/// What a host says of itself.
+pub(super) enum Found {
+    /// It is the one that is meant, in the boot that is to end.
+    SameBoot,
+    /// It is the one that is meant, in this boot already.
+    OtherBoot(String),
+}

@@ -7,6 +7,7 @@ use windlass_cluster::hosts::HostAccess;
 use windlass_engine::ActivityError;
 
 use super::Boot;
+use super::boots::Found;
 use super::daemon::Daemon;
 use super::ssh::Login;
 
@@ -14,14 +15,6 @@ use super::ssh::Login;
 pub(super) enum Host<'a> {
     Daemon(Daemon<'a>),
     Ssh(Login<'a>),
-}
-
-/// What a host says of itself.
-pub(super) enum Found {
-    /// It is the one that is meant, in the boot that is to end.
-    SameBoot,
-    /// It is the one that is meant, in this boot already.
-    OtherBoot(String),
 }
 
 impl<'a> Host<'a> {

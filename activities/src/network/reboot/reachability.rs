@@ -11,6 +11,7 @@ use windlass_cluster::{ApiState, Cluster, ExternalTransport};
 use windlass_engine::{ActivityContext, Timestamp};
 
 use super::{AwaitReboots, Boot};
+use crate::text::list;
 
 /// The ports that are looked at: of every host, and of those of the control plane.
 const SSH: u16 = 22;
@@ -108,8 +109,7 @@ fn of_servers(boots: &[Boot], servers: &[Server]) -> String {
     if others.is_empty() {
         return words;
     }
-    let more = if others.len() > NAMED { ", …" } else { "" };
-    format!("{words}, {}{more}", others.iter().take(NAMED).cloned().collect::<Vec<_>>().join(", "))
+    format!("{words}, {}", list::with_ellipsis(&others, NAMED))
 }
 
 fn in_words(looks: &[Look<'_>]) -> String {
@@ -128,8 +128,7 @@ fn in_words(looks: &[Look<'_>]) -> String {
     if silent.is_empty() {
         return words;
     }
-    let more = if silent.len() > NAMED { ", …" } else { "" };
-    format!("{words}; not answering: {}{more}", silent.iter().take(NAMED).copied().collect::<Vec<_>>().join(", "))
+    format!("{words}; not answering: {}", list::with_ellipsis(&silent, NAMED))
 }
 
 #[cfg(test)]

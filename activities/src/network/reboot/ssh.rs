@@ -8,7 +8,7 @@ use windlass_cluster::{Cluster, Query};
 use windlass_engine::ActivityError;
 
 use super::Boot;
-use super::host::Found;
+use super::boots::Found;
 
 /// Which boot a host is in, by its kernel: no other host was ever in it.
 pub(super) const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";

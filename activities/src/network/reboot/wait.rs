@@ -12,6 +12,7 @@ use super::{Boot, reachability};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Reason, Verdict};
 use crate::rbac::{Permission, WAIT};
+use crate::text::list;
 use crate::text::requests::ASSUMED;
 use crate::wait::{Wait, wait_for};
 
@@ -98,9 +99,8 @@ impl AwaitReboots {
             waiting.entry(what).or_default().push(name);
         }
         let reasons = waiting.into_iter().map(|(what, nodes)| {
-            let names = nodes.iter().take(NAMED).copied().collect::<Vec<_>>().join(", ");
-            let more = if nodes.len() > NAMED { ", …" } else { "" };
-            Reason::waiting(format!("{} of {} nodes", nodes.len(), self.boots.len()), format!("{what}: {names}{more}"))
+            let names = list::with_ellipsis(&nodes, NAMED);
+            Reason::waiting(format!("{} of {} nodes", nodes.len(), self.boots.len()), format!("{what}: {names}"))
         });
         Verdict::from_reasons(reasons.collect(), || format!("{} nodes have rebooted and are ready", self.boots.len()))
     }

@@ -3,7 +3,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_cluster::views::{Deployment, View as _};
-use windlass_cluster::{Cluster, Patch};
+use windlass_cluster::{Cluster, Patch, retry_on_conflict};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::{CONTAINER, NAME as DEPLOYMENT, NODE_IPS, changed, permitted, told};
@@ -15,7 +15,6 @@ use crate::ovn::template::{Told, change_in_words};
 use crate::ovn::{Act, Central, CentralPod, OvnNamespace, list};
 use crate::rbac::Permission;
 use crate::text::requests::patch_line;
-use crate::update::machine_health::changed_meanwhile;
 
 /// Sets `spec.replicas` and `NODE_IPS` of ovn-central in one patch, which restarts its pods one after the other; refuses if either is
 /// neither as it was nor as it shall be, if the quorum guard does not allow a restart, or if the eligible nodes are not the members.
@@ -78,7 +77,7 @@ impl Activity for SetCentralMembers {
         self.spares_members(&look.central.pods)?;
         let patch = Patch::Json(Value::Array(operations));
         let set: Deployment =
-            cx.world().patch(Some(self.namespace.as_str()), DEPLOYMENT, &patch).await.map_err(changed_meanwhile)?;
+            cx.world().patch(Some(self.namespace.as_str()), DEPLOYMENT, &patch).await.map_err(retry_on_conflict)?;
         Ok(CentralSet { generation: set.generation(), already: false })
     }
 }

@@ -7,6 +7,7 @@ use windlass_cluster::views::{Node, Pod, View as _};
 use super::spec::OnFailure;
 use super::wave::Wave;
 use crate::drain::{Lack, Places};
+use crate::text::list;
 
 /// How many pods one line names.
 const NAMED: usize = 4;
@@ -37,10 +38,9 @@ fn lacking(wave: &Wave, on_failure: OnFailure, places: &Places<'_>, pods: &[Pod]
     if left.is_empty() {
         return None;
     }
-    let named = left.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
-    let more = if left.len() > NAMED { format!(" and {} more", left.len() - NAMED) } else { String::new() };
+    let named = list::and_more(&left, NAMED);
     Some(format!(
-        "wave {}: with {} of its {} nodes {when}, no capacity is left for {named}{more}; make the wave smaller, add nodes or \
+        "wave {}: with {} of its {} nodes {when}, no capacity is left for {named}; make the wave smaller, add nodes or \
          scale workloads down",
         wave.name,
         gone.len(),

@@ -1,12 +1,11 @@
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{MachineConfigPool, Node, Pod};
-use windlass_cluster::{Cluster, NodeName, Query};
+use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::capacity::crowded;
-use super::select::choose;
+use super::select::{Waves, choose};
 use super::spec::CanarySpec;
-use super::wave::Wave;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{Permission, READ_WAVES};
 use crate::update::image_mode::ImageMode;
@@ -16,17 +15,6 @@ use crate::update::image_mode::ImageMode;
 pub struct ChooseWaves {
     /// What is asked for.
     pub spec: CanarySpec,
-}
-
-/// The waves.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Waves {
-    /// Each with its nodes, in order.
-    pub waves: Vec<Wave>,
-    /// The nodes that stay in the pool.
-    pub rest: Vec<NodeName>,
-    /// What was looked at, one line each.
-    pub evidence: Vec<String>,
 }
 
 impl Activity for ChooseWaves {

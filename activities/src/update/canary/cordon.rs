@@ -1,13 +1,12 @@
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::{Node, View as _};
-use windlass_cluster::{Cluster, NodeName, Patch};
+use windlass_cluster::{Cluster, NodeName, Patch, retry_on_conflict};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::wave::{OWNER, owner_of};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{EDIT_NODE, Permission};
-use crate::update::machine_health::changed_meanwhile;
 
 /// Keeps new pods from a node, in the name of the run.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -55,7 +54,7 @@ impl Activity for CordonNode {
             "metadata": {"annotations": {OWNER: owner}, "resourceVersion": node.metadata.resource_version},
             "spec": {"unschedulable": true},
         }));
-        cx.world().patch::<Node>(None, self.node.as_str(), &patch).await.map_err(changed_meanwhile)?;
+        cx.world().patch::<Node>(None, self.node.as_str(), &patch).await.map_err(retry_on_conflict)?;
         Ok(NodeCordoned { ours: true, node: self.node })
     }
 }
@@ -121,7 +120,7 @@ impl Activity for UncordonNode {
             "metadata": {"annotations": {OWNER: null}, "resourceVersion": node.metadata.resource_version},
             "spec": {"unschedulable": null},
         }));
-        cx.world().patch::<Node>(None, self.node.as_str(), &patch).await.map_err(changed_meanwhile)?;
+        cx.world().patch::<Node>(None, self.node.as_str(), &patch).await.map_err(retry_on_conflict)?;
         Ok(NodeUncordoned::Uncordoned)
     }
 }

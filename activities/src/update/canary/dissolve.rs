@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{MachineConfigPool, Node, View as _};
-use windlass_cluster::{Cluster, NodeName, PoolName, Query, RenderedConfig, Snapshot, membership};
+use windlass_cluster::{Cluster, NodeName, PoolName, Query, RenderedConfig, Snapshot, membership, retry_on_conflict};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::form::{check_same, labelled, not_moved};
@@ -13,7 +13,6 @@ use crate::rbac::{EDIT_NODE, MACHINE_CONFIG, Permission, READ_WAVES, WAIT, on};
 use crate::text::plural::count;
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::image_mode::ImageMode;
-use crate::update::machine_health::changed_meanwhile;
 use crate::wait::{Wait, wait_for};
 
 /// Finds out whether a wave can be given back without a reboot.
@@ -346,7 +345,7 @@ impl Activity for DeleteWavePool {
         match cx.world().delete::<MachineConfigPool>(None, self.pool.as_str(), &self.uid).await {
             Ok(()) => Ok(WavePoolDeleted { already: false }),
             Err(error) if error.is_not_found() => Ok(WavePoolDeleted { already: true }),
-            Err(error) => Err(changed_meanwhile(error)),
+            Err(error) => Err(retry_on_conflict(error)),
         }
     }
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::{MachineConfigPool, Node, View as _};
-use windlass_cluster::{Cluster, Patch, PoolName, Query};
+use windlass_cluster::{Cluster, Patch, PoolName, Query, retry_on_conflict};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::dissolve::as_it_is;
@@ -11,7 +11,6 @@ use super::wave::{OWNER, Wave, owner_of};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{MACHINE_CONFIG, Permission, READ_WAVES, on};
 use crate::text::requests::patch_line;
-use crate::update::machine_health::changed_meanwhile;
 use crate::update::pool::PoolState;
 
 /// Finds the canary waves whose nodes no run has moved back.
@@ -102,7 +101,7 @@ impl Activity for AdoptWave {
         let from = pool.annotation(OWNER).map(str::to_owned);
         if from.as_deref() != Some(owner.as_str()) {
             let patch = owned_by(&owner, pool.metadata.resource_version.as_deref());
-            cx.world().patch::<MachineConfigPool>(None, self.wave.pool.as_str(), &patch).await.map_err(changed_meanwhile)?;
+            cx.world().patch::<MachineConfigPool>(None, self.wave.pool.as_str(), &patch).await.map_err(retry_on_conflict)?;
         }
         Ok(WaveAdopted { from })
     }

@@ -18,7 +18,7 @@ mod selector;
 mod spec;
 mod wave;
 
-pub use choose::{ChooseWaves, Waves};
+pub use choose::ChooseWaves;
 pub use cordon::{CordonNode, NodeCordoned, NodeUncordoned, UncordonNode};
 pub use dissolve::{
     AwaitWaveDissolved, DeleteWavePool, Dissolved, ReadWave, UnlabelWave, WavePoolDeleted, WaveState, WaveUnlabelled,
@@ -27,5 +27,6 @@ pub use evict::{DrainNode, NodeDrained};
 pub use form::{AwaitWaveFormed, AwaitWaveRendered, LabelWave, WaveFormed, WaveLabelled, WaveRendered};
 pub use healthy::{AwaitWaveHealthy, WaveHealthy};
 pub use left::{AdoptWave, FindLeftWaves, WaveAdopted};
+pub use select::Waves;
 pub use spec::{CanarySpec, OnFailure, SpecError, WaveSelect, WaveSpec};
 pub use wave::{CanaryNode, CreateWavePool, Wave, WavePool};

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{MachineConfigPool, Node, View};
 use windlass_cluster::{NodeName, RenderedConfig, membership};
 
-use super::choose::Waves;
 use super::selector::parse_selector;
 use super::spec::{CanarySpec, WaveSelect, WaveSpec};
 use super::wave::{CanaryNode, Wave};
@@ -226,6 +226,17 @@ fn spread<'a>(nodes: &[&'a Node], count: usize) -> Vec<&'a Node> {
         chosen.push(node);
     }
     chosen
+}
+
+/// The waves.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Waves {
+    /// Each with its nodes, in order.
+    pub waves: Vec<Wave>,
+    /// The nodes that stay in the pool.
+    pub rest: Vec<NodeName>,
+    /// What was looked at, one line each.
+    pub evidence: Vec<String>,
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@ use windlass_cluster::views::{CloudCredential, ClusterVersion, Conditions as _, 
 use windlass_cluster::{Cluster, Patch, Snapshot};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::state::OPERATOR;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Concern, Reason, Verdict};
 use crate::rbac::{OPERATOR_GROUP, Permission, READ_VERSION, WAIT, on};
@@ -170,6 +169,9 @@ fn upgradeable(snapshot: &Snapshot) -> Verdict {
         Some(_) | None => Verdict::Met { evidence: format!("operator {OPERATOR} allows the next minor release") },
     }
 }
+
+/// The operator that hands out credentials.
+pub(crate) const OPERATOR: &str = "cloud-credential";
 
 #[cfg(test)]
 mod tests {

@@ -10,12 +10,12 @@ mod files;
 mod manifests;
 mod state;
 
+pub(crate) use annotation::OPERATOR;
 pub(crate) use annotation::minor_in;
 pub use annotation::{AwaitCredentialsUpgradeable, CredentialsUpgradeable, SetUpgradeableTo, UpgradeableToSet};
 pub use ccoctl::{CcoctlRan, RunCcoctl};
 pub use extract::{ExtractRequests, RequestsExtracted};
 pub use files::{CheckCredentialFiles, CredentialFiles};
-pub(crate) use state::OPERATOR;
 pub use state::{CredentialsMode, CredentialsState, ReadCredentials};
 
 use serde::{Deserialize, Serialize};

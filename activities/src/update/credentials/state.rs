@@ -10,13 +10,11 @@ use windlass_cluster::views::{
 use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::annotation::{UPGRADEABLE_TO, minor_in};
+use super::annotation::{OPERATOR, UPGRADEABLE_TO, minor_in};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{CONFIG, LIST_CREDENTIALS_REQUESTS, OPERATOR_GROUP, Permission, READ_VERSION, on, within};
 use crate::update::release::{Minor, Release, present};
 
-/// The operator that hands out credentials.
-pub(crate) const OPERATOR: &str = "cloud-credential";
 /// Where a cloud's administrator credentials are kept, by platform.
 const ROOT: [(&str, &str); 7] = [
     ("AWS", "aws-creds"),

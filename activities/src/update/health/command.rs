@@ -4,7 +4,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::process::Command;
 
-use super::probe::Finding;
+use super::finding::Finding;
 use super::spec::CommandProbe;
 
 /// Runs a command and judges how it ends. What it prints is not read: it may hold secrets, and findings are recorded.

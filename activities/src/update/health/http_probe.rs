@@ -2,7 +2,7 @@ use windlass_cluster::Cluster;
 use windlass_cluster::http_get::HttpResponse;
 
 use super::ask::{Access, ask, trimmed};
-use super::probe::Finding;
+use super::finding::Finding;
 use super::spec::HttpProbe;
 
 /// Asks an address. That it does not answer is what an unwell application does.

@@ -4,6 +4,7 @@
 
 mod ask;
 mod command;
+mod finding;
 mod http_probe;
 mod probe;
 mod prometheus;

@@ -1,4 +1,3 @@
-use std::fmt;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -6,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
+use super::finding::{Finding, State};
 use super::spec::HealthProbes;
 use super::{command, http_probe, prometheus};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
@@ -32,42 +32,6 @@ pub struct ProbeHealth {
 pub struct ProbesWell {
     /// What each of them said.
     pub evidence: Vec<String>,
-}
-
-/// What one probe said.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Finding {
-    who: String,
-    said: String,
-    state: State,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum State {
-    Well,
-    Bad,
-    /// It could not be asked, which says nothing of the applications.
-    Unknown,
-}
-
-impl Finding {
-    pub(super) fn well(who: impl Into<String>, said: impl Into<String>) -> Self {
-        Self { who: who.into(), said: said.into(), state: State::Well }
-    }
-
-    pub(super) fn bad(who: impl Into<String>, said: impl Into<String>) -> Self {
-        Self { who: who.into(), said: said.into(), state: State::Bad }
-    }
-
-    pub(super) fn unknown(who: impl Into<String>, said: impl Into<String>) -> Self {
-        Self { who: who.into(), said: said.into(), state: State::Unknown }
-    }
-}
-
-impl fmt::Display for Finding {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.who, self.said)
-    }
 }
 
 impl Activity for ProbeHealth {

@@ -5,8 +5,9 @@ use windlass_cluster::Cluster;
 use windlass_cluster::http_get::HttpResponse;
 
 use super::ask::{Access, ask, trimmed};
-use super::probe::Finding;
+use super::finding::Finding;
 use super::spec::PrometheusProbe;
+use crate::text::list;
 
 /// Alerts that paused pools raise themselves, until 4.12: they would keep the update from ever going on
 /// (openshift/managed-upgrade-operator #112). The certificate deadline behind them is watched on its own.
@@ -69,11 +70,8 @@ fn judge(mut alerts: Vec<Alert>, allow: &[String]) -> Finding {
     let is_known = |alert: &Alert| RAISED_BY_US.contains(&alert.name()) || allow.iter().any(|name| name == alert.name());
     let (known, grave): (Vec<Alert>, Vec<Alert>) = alerts.into_iter().partition(is_known);
     if !grave.is_empty() {
-        let mut lines: Vec<String> = grave.iter().take(NAMED).map(Alert::in_words).collect();
-        if grave.len() > NAMED {
-            lines.push(format!("and {} more", grave.len() - NAMED));
-        }
-        return Finding::bad("alerts", lines.join("; "));
+        let lines: Vec<String> = grave.iter().map(Alert::in_words).collect();
+        return Finding::bad("alerts", list::entries(&lines, NAMED).join("; "));
     }
     let mut text = "no critical alert is firing".to_owned();
     if !known.is_empty() {

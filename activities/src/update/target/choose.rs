@@ -6,6 +6,7 @@ use windlass_engine::ActivityError;
 use super::offers::{Market, Offer};
 use super::resolve::check_pullspec;
 use super::{Risk, Wanted};
+use crate::text::list;
 use crate::update::release::{Minor, Release};
 
 /// How many other releases a refusal names.
@@ -179,15 +180,11 @@ fn close_ones(market: &Market, version: Option<&Version>) -> String {
     };
     let mut offers: Vec<&Offer> = market.offers.iter().collect();
     offers.sort_by_key(distance);
-    let more = offers.len().saturating_sub(NAMED);
-    let mut named: Vec<String> = offers.iter().take(NAMED).map(|offer| offer.release.version.to_string()).collect();
+    let named: Vec<String> = offers.iter().map(|offer| offer.release.version.to_string()).collect();
     if named.is_empty() {
         return "none".to_owned();
     }
-    if more > 0 {
-        named.push(format!("and {more} more"));
-    }
-    named.join(", ")
+    list::entries(&named, NAMED).join(", ")
 }
 
 /// A misspelt acceptance would look like an acceptance.

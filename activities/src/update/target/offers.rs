@@ -8,7 +8,8 @@ use windlass_engine::ActivityError;
 
 use super::Risk;
 use crate::update::graph::{GraphQuery, UpdateGraph, saved, service};
-use crate::update::release::{OWN_LIST, Release, architecture, list_unread};
+use crate::update::path::{OWN_LIST, architecture, list_unread};
+use crate::update::release::Release;
 
 /// A release on offer, with what is known to go wrong; no risk is accepted yet.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -14,8 +14,9 @@ use super::offers;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{LIST_POOLS, Permission, READ_GRAPH};
 use crate::update::channel::refuse_unoffered;
+use crate::update::path::OWN_LIST;
 use crate::update::pool::PoolState;
-use crate::update::release::{OWN_LIST, Release, present};
+use crate::update::release::{Release, present};
 
 /// How a person names the release to update to.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -12,7 +12,8 @@ use crate::json::Json;
 use crate::replay::{Mismatch, replay};
 use crate::state::{OpenCommand, OpenRun};
 use crate::time::Timestamp;
-use crate::workflow::{Registry, WorkflowResult};
+use crate::workflow::Registry;
+use crate::workflow_error::WorkflowResult;
 
 /// Says how an activity would end, and how long it would take.
 pub trait Oracle: Send {

@@ -31,6 +31,7 @@ mod time;
 pub mod view;
 mod worker;
 mod workflow;
+mod workflow_error;
 
 pub use activity::{Activity, ActivityContext, ActivityError, Attempt, Effect, FailureKind, OrFail, Probe};
 pub use context::{Approval, Either, Gate, WorkflowContext};
@@ -49,4 +50,5 @@ pub use worker::{
     AttemptHook, AttemptInfo, Before, Metric, Progress, Until, Update, Worker, WorkerError, WorkerGone, WorkerHandle,
     WorkerOptions, WorkerReport,
 };
-pub use workflow::{Registry, RegistryError, WorkflowError, WorkflowResult};
+pub use workflow::{Registry, RegistryError};
+pub use workflow_error::{WorkflowError, WorkflowResult};

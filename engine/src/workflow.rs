@@ -6,7 +6,6 @@ use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use futures::FutureExt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -17,38 +16,7 @@ use crate::json::Json;
 use crate::program::Program;
 use crate::replay::panic_text;
 use crate::secrets::Scrub;
-
-/// What a workflow returns.
-pub type WorkflowResult<T> = Result<T, WorkflowError>;
-
-/// Why a workflow, or a step of it, did not come to its good end.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum WorkflowError {
-    /// An activity failed for good.
-    #[error("{summary}: {error}")]
-    Activity {
-        /// What it was to do.
-        summary: String,
-        /// Why it failed.
-        error: ActivityError,
-    },
-    /// A person asked to cancel the run.
-    #[error("cancelled")]
-    Cancelled,
-    /// A person rejected a gate.
-    #[error("{by} rejected gate {gate}{}", .reason.as_ref().map(|r| format!(": {r}")).unwrap_or_default())]
-    Rejected {
-        /// The gate.
-        gate: String,
-        /// Who.
-        by: String,
-        /// Why.
-        reason: Option<String>,
-    },
-    /// The procedure itself found that it can't go on.
-    #[error("{0}")]
-    Failed(String),
-}
+use crate::workflow_error::{WorkflowError, WorkflowResult};
 
 pub(crate) type WorkflowFuture = Pin<Box<dyn Future<Output = WorkflowResult<Json>> + Send>>;
 type WorkflowFn = Arc<dyn Fn(WorkflowContext, &Json) -> Result<WorkflowFuture, serde_json::Error> + Send + Sync>;

@@ -18,6 +18,7 @@ pub mod scenario;
 pub mod serve;
 mod sim;
 pub mod store;
+mod tls;
 mod update_service;
 mod world;
 

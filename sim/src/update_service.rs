@@ -15,7 +15,7 @@ use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
 
 use crate::api::UPDATE_SERVICE_PATH;
-use crate::serve::{accept, acceptor, loopback_names};
+use crate::tls::{accept, acceptor, loopback_names};
 
 /// A served update service; dropping it closes its connections.
 #[derive(Debug)]

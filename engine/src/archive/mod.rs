@@ -1,13 +1,15 @@
 //! Histories outside of their journal: in one file that proves itself, and into another journal. Format: docs/journal-copies.md, "Export".
 
+mod error;
 mod format;
 mod import;
 mod read;
 mod redact;
 mod write;
 
+pub use error::ExportError;
 pub use format::EXPORT_FORMAT;
 pub use import::{ImportError, import_run};
 pub use read::{Archive, Part, ReadError, read};
 pub use redact::Redactor;
-pub use write::{Export, ExportError, Exported, export};
+pub use write::{Export, Exported, export};

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::write::ExportError;
+use super::error::ExportError;
 use crate::event::Event;
 use crate::secrets::{self, REDACTED, patterns};
 

@@ -1,10 +1,11 @@
 //! Writing the history of a run to one file, line by line, in constant memory.
 
-use std::io::{self, Write};
+use std::io::Write;
 
 use serde::Serialize;
 use serde_json::value::RawValue;
 
+use super::error::ExportError;
 use super::format::{self, Chain, Digest, EXPORT_FORMAT, EventLine, Head, Header, KIND, Trailer};
 use super::redact::Redactor;
 use crate::ids::RunId;
@@ -35,36 +36,6 @@ pub struct Exported {
     pub redacted: u64,
     /// What kept it from reading on; what stands before it was written and signed.
     pub damage: Option<JournalError>,
-}
-
-/// Why an export could not be written.
-#[derive(Debug, thiserror::Error)]
-pub enum ExportError {
-    /// The place that it goes to did not take it.
-    #[error("writing the export failed: {0}")]
-    Write(#[from] io::Error),
-    /// The journal could not be read.
-    #[error(transparent)]
-    Journal(JournalError),
-    /// A value that must not stand in it can't be taken out.
-    #[error("event {seq} can't be redacted: {detail}")]
-    Unredactable {
-        /// The event.
-        seq: u64,
-        /// What stands in the way.
-        detail: String,
-    },
-    /// An event that does not fit on a line as it stands.
-    #[error("event {seq} can't be exported: {detail}")]
-    Unwritable {
-        /// The event.
-        seq: u64,
-        /// What is wrong with it.
-        detail: String,
-    },
-    /// A redaction was asked for that can't be.
-    #[error("can't redact {0}")]
-    Redaction(String),
 }
 
 /// Writes the history of a run as far as the journal is good.

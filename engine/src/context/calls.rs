@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use crate::ids::CommandId;
 use crate::replay::{CommandKind, Outcome, Shared};
 use crate::time::Timestamp;
-use crate::workflow::{WorkflowError, WorkflowResult};
+use crate::workflow_error::{WorkflowError, WorkflowResult};
 
 /// A command from its asking to its answer; dropped before that, it is given up.
 pub(super) struct Call {

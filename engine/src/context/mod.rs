@@ -28,7 +28,7 @@ use crate::json::Json;
 use crate::origin::{CHILD, Child};
 use crate::replay::{CommandKind, Shared};
 use crate::time::Timestamp;
-use crate::workflow::{WorkflowError, WorkflowResult};
+use crate::workflow_error::{WorkflowError, WorkflowResult};
 use calls::Call;
 use steps::Invocation;
 

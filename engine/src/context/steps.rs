@@ -13,7 +13,8 @@ use crate::activity::{Activity, Effect};
 use crate::json::Json;
 use crate::replay::{CommandKind, Outcome};
 use crate::retry::RetryPolicy;
-use crate::workflow::{AskedActivity, WorkflowError, WorkflowResult};
+use crate::workflow::AskedActivity;
+use crate::workflow_error::{WorkflowError, WorkflowResult};
 
 /// How the attempts of an activity are bounded. Not journaled: it may change between builds.
 #[derive(Clone, Copy, PartialEq, Debug)]

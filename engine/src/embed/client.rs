@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 
 use super::call::Read;
 use super::directory::Directory;
-use super::engine::Running;
+use super::running::Running;
 use super::{Call, EngineError, Filter, RunHandle, RunSummary};
 use crate::def::WorkflowDef;
 use crate::ids::RunId;

@@ -12,8 +12,9 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use super::client::Route;
 use super::directory::{Directory, with_codec};
+use super::running::Running;
 use super::schedule::{SCHEDULE, follow};
-use super::{Answer, Call, Client, EngineError, Filter};
+use super::{Call, Client, EngineError, Filter};
 use crate::journal::{Codec, Journal, JournalOptions};
 use crate::remote::Listener;
 use crate::replay::panic_text;
@@ -93,37 +94,6 @@ impl Deref for Engine {
 
     fn deref(&self) -> &Client {
         &self.client
-    }
-}
-
-/// The worker of an engine, which stops when the last one lets go of it.
-pub(super) struct Running {
-    worker: WorkerHandle,
-    end: watch::Receiver<Option<EngineError>>,
-}
-
-impl Running {
-    pub(super) async fn call(&self, call: Call) -> Answer {
-        match self.worker.call(call).await {
-            Ok(answer) => answer,
-            Err(_) => Err(self.stopped().await),
-        }
-    }
-
-    async fn stopped(&self) -> EngineError {
-        self.end.clone().wait_for(Option::is_some).await.ok().and_then(|end| end.clone()).unwrap_or(EngineError::Stopped)
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.worker.stop();
-    }
-}
-
-impl std::fmt::Debug for Running {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Running").field("end", &*self.end.borrow()).finish_non_exhaustive()
     }
 }
 

@@ -6,6 +6,7 @@ mod directory;
 mod engine;
 mod error;
 mod run;
+mod running;
 mod schedule;
 mod search;
 

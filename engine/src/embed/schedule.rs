@@ -11,7 +11,7 @@ use crate::def::WorkflowDef;
 use crate::ids::RunId;
 use crate::json::Json;
 use crate::time::Timestamp;
-use crate::workflow::{WorkflowError, WorkflowResult};
+use crate::workflow_error::{WorkflowError, WorkflowResult};
 
 pub(super) const SCHEDULE: WorkflowDef<Scheduled, ()> = WorkflowDef::new("engine/schedule", 1);
 

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io;
 
 use super::frame::{self, Checked, FRAME_HEADER_BYTES, FrameHeader, Glimpse};
-use super::scan::read_at;
+use super::segment::read_at;
 
 /// How much is read at once; a record that needs more is read whole, and none is larger than the frame's limit.
 const CHUNK_BYTES: usize = 256 << 10;

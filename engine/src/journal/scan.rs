@@ -3,13 +3,12 @@
 use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use super::frame::{self, Checked, DecodeFailure, FRAME_HEADER_BYTES, FrameHeader, Glimpse, RecordHash};
 use super::generation::Generation;
 use super::salvage::Search;
-use super::segment::{self, HeaderProblem, Position, SEGMENT_HEADER_BYTES, SegmentHeader};
+use super::segment::{self, HeaderProblem, Position, SEGMENT_HEADER_BYTES, SegmentHeader, read_at};
 use super::{JournalError, JournalFormat};
 use crate::event::Record;
 
@@ -413,20 +412,6 @@ impl Expect {
     fn start() -> Self {
         Self { global: Some(1), commit: Some(1), prev: Some([0; 32]) }
     }
-}
-
-/// Fills the buffer from a byte of the file on, as far as the file goes; answers how much that is.
-pub(crate) fn read_at(file: &File, into: &mut [u8], offset: u64) -> io::Result<usize> {
-    let mut got = 0;
-    while got < into.len() {
-        match file.read_at(&mut into[got..], offset + got as u64) {
-            Ok(0) => break,
-            Ok(more) => got += more,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(got)
 }
 
 #[cfg(test)]

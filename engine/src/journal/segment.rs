@@ -1,5 +1,6 @@
 //! A segment file: its name, its header, and which of them there are. Layout: docs/journal.md, "Segment".
 
+use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -152,4 +153,18 @@ fn header(log_dir: &Path, segment: u64) -> Result<Result<SegmentHeader, HeaderPr
         .and_then(|file| io::Read::read_to_end(&mut io::Read::take(file, SEGMENT_HEADER_BYTES as u64), &mut bytes))
         .map_err(|e| JournalError::io("reading", &path, e))?;
     Ok(SegmentHeader::decode(&bytes))
+}
+
+/// Fills the buffer from a byte of the file on, as far as the file goes; answers how much that is.
+pub(crate) fn read_at(file: &File, into: &mut [u8], offset: u64) -> io::Result<usize> {
+    let mut got = 0;
+    while got < into.len() {
+        match file.read_at(&mut into[got..], offset + got as u64) {
+            Ok(0) => break,
+            Ok(more) => got += more,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(got)
 }

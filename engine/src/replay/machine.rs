@@ -18,7 +18,8 @@ use crate::replay::trail::Trail;
 use crate::replay::{Ahead, Command, Outcome, Scrutiny, Shared};
 use crate::state::OpenRun;
 use crate::time::Timestamp;
-use crate::workflow::{Registry, WorkflowFuture, WorkflowResult};
+use crate::workflow::{Registry, WorkflowFuture};
+use crate::workflow_error::WorkflowResult;
 
 /// What replaying a history leads to.
 #[derive(Debug)]

@@ -14,7 +14,7 @@ use crate::worker::barrier;
 use crate::worker::deadlines::Due;
 use crate::worker::family::{Unstarted, without_children};
 use crate::worker::{After, Message, Metric, Until, Update, Worker, WorkerError, WorkerReport};
-use crate::workflow::{WorkflowError, WorkflowResult};
+use crate::workflow_error::{WorkflowError, WorkflowResult};
 
 /// Taken in before a commit at the most, so that one turn stays short while ten thousand runs knock.
 const TURN_LIMIT: usize = 4096;

@@ -1,6 +1,6 @@
 //! How a client wants its reply.
 
-use super::request::Query;
+use super::query::Query;
 use crate::store::ApiError;
 
 /// The rendering that a client prefers among those that there are.

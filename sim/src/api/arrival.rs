@@ -6,6 +6,14 @@ use http::request::Parts;
 use super::request::{Target, Verb, header_text};
 use crate::faults::Subject;
 
+/// `GET …/ADDRESS/PORT` says whether a port answers, `POST …/ADDRESS/commands` runs a command as root.
+pub(super) const HOSTS: &str = "/sim/hosts/";
+
+/// Whether a path is a host's.
+pub(super) fn is_host(path: &str) -> bool {
+    path.starts_with(HOSTS)
+}
+
 /// A request that arrived.
 pub(super) struct Arrival {
     pub(super) path: String,

@@ -2,14 +2,10 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use futures::SinkExt as _;
 use futures::StreamExt as _;
 use http::request::Parts;
 use http::{HeaderValue, Request, Response, header};
-use http_body::Body;
-use http_body_util::{BodyExt as _, Empty};
-use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use tokio_tungstenite::WebSocketStream;
@@ -18,9 +14,9 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::Role;
 
 use super::body::SimBody;
+use super::query::Query;
 use super::reply::Reply;
-use super::request::{Query, Target, header_text};
-use super::service::{ApiService, ConnectionLost};
+use super::request::{Target, header_text};
 use crate::containers::{Containers, Output};
 use crate::store::resources::{NODES, PODS};
 use crate::store::{ApiError, Store};
@@ -34,7 +30,7 @@ const STDERR: u8 = 2;
 const STATUS: u8 = 3;
 
 /// Bytes a message, as kubelets send them.
-const PIECE: usize = 32 << 10;
+pub(super) const PIECE: usize = 32 << 10;
 
 /// A command that a client asks for.
 pub(super) struct Command {
@@ -162,37 +158,4 @@ fn status(code: i32) -> Value {
         "message": format!("command terminated with non-zero exit code: exit status {code}"),
         "details": { "causes": [{ "reason": "ExitCode", "message": code.to_string() }] },
     })
-}
-
-/// Takes a request to the service over a connection in memory, because only a connection can be switched over.
-pub(super) async fn over_a_connection<B>(service: ApiService, request: Request<B>) -> Result<Reply, ConnectionLost>
-where
-    B: Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
-{
-    let (ours, theirs) = tokio::io::duplex(PIECE);
-    let handler = service_fn(move |request| {
-        let service = service.clone();
-        async move { service.handle(request).await }
-    });
-    let server = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(theirs), handler).with_upgrades();
-    tokio::spawn(async move {
-        if let Err(error) = server.await {
-            tracing::debug!(%error, "an in-memory connection failed");
-        }
-    });
-    let (parts, _) = request.into_parts();
-    let request = Request::from_parts(parts, Empty::<Bytes>::new());
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(ours)).await.map_err(|_| ConnectionLost::Reset)?;
-    tokio::spawn(async move {
-        if let Err(error) = connection.with_upgrades().await {
-            tracing::debug!(%error, "an in-memory connection failed");
-        }
-    });
-    let reply = sender.send_request(request).await.map_err(|_| ConnectionLost::Reset)?;
-    let (parts, body) = reply.into_parts();
-    let switched = parts.status == http::StatusCode::SWITCHING_PROTOCOLS;
-    let body = if switched { Bytes::new() } else { body.collect().await.map_err(|_| ConnectionLost::Reset)?.to_bytes() };
-    Ok(Response::from_parts(parts, SimBody::whole(body)))
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use http::request::Parts;
 use serde_json::{Value, json};
 
-use super::arrival::Arrival;
+use super::arrival::{Arrival, HOSTS};
 use super::reply::{self, Reply};
 use super::request::Verb;
 use super::review;
@@ -14,18 +14,10 @@ use crate::containers::Output;
 use crate::faults::{Effect, Verdict};
 use crate::store::ApiError;
 
-/// `GET …/ADDRESS/PORT` says whether a port answers, `POST …/ADDRESS/commands` runs a command as root.
-const HOSTS: &str = "/sim/hosts/";
-
 /// What is asked of a host.
 enum Asked {
     Port(u16),
     Command(Vec<String>),
-}
-
-/// Whether a path is a host's.
-pub(super) fn is_host(path: &str) -> bool {
-    path.starts_with(HOSTS)
 }
 
 impl ApiService {

@@ -11,10 +11,12 @@ use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{HeaderValue, Request, Response, header};
 use http_body::Body;
-use http_body_util::{BodyExt, Limited};
+use http_body_util::{BodyExt, Empty, Limited};
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 
-use super::arrival::Arrival;
+use super::arrival::{Arrival, is_host};
 use super::auth::Auth;
 use super::body::SimBody;
 use super::prometheus::{Monitoring, PROMETHEUS_PATH};
@@ -22,7 +24,7 @@ use super::reply::{self, Reply};
 use super::request::{ApiRequest, Verb, header_text};
 use super::uptime::Uptime;
 use super::watch::{Limits, Watch};
-use super::{discovery, eviction, exec, hosts, openapi, read, review, write};
+use super::{discovery, eviction, exec, openapi, read, review, write};
 use crate::audit::{Access, Audit, AuditRecord, ReadKey};
 use crate::containers::Containers;
 use crate::faults::{Effect, FaultScript, Faults, Verdict};
@@ -212,7 +214,7 @@ impl ApiService {
         let (parts, body) = request.into_parts();
         // The cloud and the hosts are other machines: they answer whatever happens to the cluster.
         let openstack = self.inner.openstack.get().filter(|_| openstack::serves(parts.uri.path()));
-        let is_host = hosts::is_host(parts.uri.path());
+        let is_host = is_host(parts.uri.path());
         let uptime = &self.inner.uptime;
         let way = if is_host || openstack.is_some() { !uptime.is_cut_off() } else { uptime.is_reachable() };
         if !way {
@@ -458,7 +460,7 @@ where
         let is_upgrade = exec::is_upgrade(&parts);
         let request = Request::from_parts(parts, body);
         if is_upgrade {
-            return Box::pin(exec::over_a_connection(service, request));
+            return Box::pin(over_a_connection(service, request));
         }
         Box::pin(async move { service.handle(request).await })
     }
@@ -505,4 +507,37 @@ fn forbidden(arrival: &Arrival) -> ApiError {
         r.group
     );
     ApiError::new(403, "Forbidden", message).about(r, name, &[])
+}
+
+/// Takes a request to the service over a connection in memory, because only a connection can be switched over.
+async fn over_a_connection<B>(service: ApiService, request: Request<B>) -> Result<Reply, ConnectionLost>
+where
+    B: Body<Data = Bytes> + Send + 'static,
+    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
+{
+    let (ours, theirs) = tokio::io::duplex(exec::PIECE);
+    let handler = service_fn(move |request| {
+        let service = service.clone();
+        async move { service.handle(request).await }
+    });
+    let server = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(theirs), handler).with_upgrades();
+    tokio::spawn(async move {
+        if let Err(error) = server.await {
+            tracing::debug!(%error, "an in-memory connection failed");
+        }
+    });
+    let (parts, _) = request.into_parts();
+    let request = Request::from_parts(parts, Empty::<Bytes>::new());
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(TokioIo::new(ours)).await.map_err(|_| ConnectionLost::Reset)?;
+    tokio::spawn(async move {
+        if let Err(error) = connection.with_upgrades().await {
+            tracing::debug!(%error, "an in-memory connection failed");
+        }
+    });
+    let reply = sender.send_request(request).await.map_err(|_| ConnectionLost::Reset)?;
+    let (parts, body) = reply.into_parts();
+    let switched = parts.status == http::StatusCode::SWITCHING_PROTOCOLS;
+    let body = if switched { Bytes::new() } else { body.collect().await.map_err(|_| ConnectionLost::Reset)?.to_bytes() };
+    Ok(Response::from_parts(parts, SimBody::whole(body)))
 }

@@ -2,9 +2,9 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use chrono::DateTime;
 use serde_json::Value;
 
+use super::field_type::Type;
 use super::request::Target;
 use super::schema;
 use crate::store::{ApiError, Cause, Resource, resources};
@@ -87,21 +87,6 @@ pub(super) fn new_name(r: &Resource, object: &Value) -> Result<(), ApiError> {
     ))
 }
 
-/// What a field may hold.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Type {
-    Bool,
-    Count,
-    Integer,
-    Time,
-    /// A time with exactly six digits for fractions of a second.
-    MicroTime,
-    Text,
-    IntOrText,
-    Object,
-    List,
-}
-
 /// Fields of built-in resources; those of custom ones are in the schema.
 const TYPES: &[(&Resource, &str, Type)] = &[
     (&resources::NODES, "spec.unschedulable", Type::Bool),
@@ -165,42 +150,6 @@ fn texts(field: &str, map: &Value, causes: &mut Vec<Cause>) {
         return;
     };
     causes.extend(map.iter().filter_map(|(key, value)| Type::Text.refuse(&format!("{field}.{key}"), value)));
-}
-
-impl Type {
-    /// What is wrong with a value of this type.
-    pub(super) fn refuse(self, field: &str, value: &Value) -> Option<Cause> {
-        let (good, want) = match self {
-            Self::MicroTime => return value.as_str().and_then(imprecise),
-            Self::Bool => (value.is_boolean(), "boolean"),
-            Self::Count => (value.is_u64(), "integer"),
-            Self::Integer => (value.is_i64(), "integer"),
-            Self::Time => (value.as_str().is_some_and(|time| DateTime::parse_from_rfc3339(time).is_ok()), "date-time"),
-            Self::Text => (value.is_string(), "string"),
-            Self::IntOrText => (value.is_string() || value.is_i64() || value.is_u64(), "integer,string"),
-            Self::Object => (value.is_object(), "object"),
-            Self::List => (value.is_array(), "array"),
-        };
-        let have = match value {
-            Value::Null => "null",
-            Value::Bool(_) => "boolean",
-            Value::Number(_) => "number",
-            Value::String(_) => "string",
-            Value::Array(_) => "array",
-            Value::Object(_) => "object",
-        };
-        let message = format!("Invalid value: {have:?}: {field} in body must be of type {want}: {have:?}");
-        (!good).then(|| Cause::new("FieldValueTypeInvalid", field, message))
-    }
-}
-
-/// What the decoder says to a time without exactly six digits after the second.
-fn imprecise(time: &str) -> Option<Cause> {
-    const LAYOUT: &str = "2006-01-02T15:04:05.000000Z07:00";
-    let rest = time.get("2006-01-02T15:04:05".len()..).unwrap_or_default();
-    let digits = rest.strip_prefix('.').map_or(0, |rest| rest.bytes().take_while(u8::is_ascii_digit).count());
-    let message = format!("parsing time {time:?} as {LAYOUT:?}: cannot parse {rest:?} as \".000000\"");
-    (digits != 6 || DateTime::parse_from_rfc3339(time).is_err()).then(|| Cause::new("FieldValueInvalid", "", message))
 }
 
 fn label_syntax(object: &Value) -> Option<Cause> {

@@ -1,172 +1,24 @@
 //! The scripted faults of the cluster: when they begin, what they change, when they end.
 
-use std::collections::BTreeSet;
-
 use chrono::{DateTime, TimeDelta, Utc};
-use serde_json::{Value, json};
+use serde_json::json;
 
+use super::fault_schedule::{ADDED_FILE, State, node_name};
 use super::mirror::News;
+use super::mishaps::{LEGACY, settle_on};
 use super::{Controller, Cx, earlier, minutes, mishaps};
 use crate::clock::rfc3339;
-use crate::scenario::{Refusal, When, WorldFault};
+use crate::scenario::{When, WorldFault};
 use crate::store::Preconditions;
-use crate::store::resources::{
-    CLUSTEROPERATORS, DEPLOYMENTS, MACHINECONFIGPOOLS, MACHINECONFIGS, NAMESPACES, NODES, PDBS, PODS, REPLICASETS, SECRETS,
-};
+use crate::store::resources::{CLUSTEROPERATORS, MACHINECONFIGPOOLS, MACHINECONFIGS, NODES, PDBS, SECRETS};
 use crate::world::json::{Said, annotate, annotation, name, set_condition};
-use crate::world::nodes::mco;
-use crate::world::pools::machine_config;
+use crate::world::pools::{machine_config, mco};
 use crate::world::shape::PodRequests;
 use crate::world::signers::{SIGNERS, TO_KUBELET};
-use crate::world::workloads::{Workload, budget_object, deployment_objects, pod_of, start};
+use crate::world::workloads::{Workload, budget_object};
 
 /// How long a drain goes on before another actor undoes its cordon: between two questions of the operator, who would undo that at once.
 const MEDDLES_AFTER: TimeDelta = TimeDelta::seconds(62);
-/// The file that an added machine config writes.
-const ADDED_FILE: &str = "/etc/sysctl.d/99-added.conf";
-/// The namespace of the pods that block drains.
-pub(super) const LEGACY: &str = "legacy";
-
-/// All scripted faults and how far each is.
-#[derive(Debug)]
-pub(super) struct Board {
-    slots: Vec<(WorldFault, State)>,
-    deleted: BTreeSet<String>,
-}
-
-/// How a reboot is scripted to go.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ScriptedReboot {
-    AsUsual,
-    BackAt(DateTime<Utc>),
-    Never,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
-    Waiting,
-    Active { until: Option<DateTime<Utc>> },
-    Over,
-}
-
-impl Board {
-    pub(super) fn new(faults: Vec<WorldFault>) -> Self {
-        Self { slots: faults.into_iter().map(|fault| (fault, State::Waiting)).collect(), deleted: BTreeSet::new() }
-    }
-
-    /// Adds a fault to those that were scripted from the start.
-    pub(super) fn add(&mut self, fault: WorldFault) {
-        self.slots.push((fault, State::Waiting));
-    }
-
-    /// Notes a machine that the scenario deleted.
-    pub(super) fn note_deleted(&mut self, machine: &str) {
-        self.deleted.insert(machine.to_owned());
-    }
-
-    /// Whether the scenario deleted this machine.
-    pub(super) fn deleted(&self, machine: &str) -> bool {
-        self.deleted.contains(machine)
-    }
-
-    fn active(&mut self) -> impl Iterator<Item = &mut (WorldFault, State)> {
-        self.slots.iter_mut().filter(|(_, state)| matches!(state, State::Active { .. }))
-    }
-
-    /// How a reboot that starts now is scripted to go.
-    pub(super) fn reboot(&mut self, node: &str, now: DateTime<Utc>) -> ScriptedReboot {
-        let found = self.active().find_map(|(fault, state)| {
-            let WorldFault::NodeStuck { node: stuck, minutes: scripted, .. } = fault else { return None };
-            (node_name(stuck) == node).then(|| {
-                *state = State::Over;
-                scripted.map_or(ScriptedReboot::Never, |m| ScriptedReboot::BackAt(now + minutes(m)))
-            })
-        });
-        found.unwrap_or(ScriptedReboot::AsUsual)
-    }
-
-    /// How much longer an operator's update takes that starts now.
-    pub(super) fn slowness(&mut self, operator: &str) -> (f64, TimeDelta) {
-        let (mut factor, mut extra) = (1.0, TimeDelta::zero());
-        for (fault, state) in self.active() {
-            if let WorldFault::EtcdSlow { factor: slow, .. } = fault {
-                factor *= slow.max(1.0);
-            } else if let WorldFault::OperatorSlow { operator: slow, minutes: more, .. } = fault
-                && slow == operator
-            {
-                extra += minutes(*more);
-                *state = State::Over;
-            }
-        }
-        (factor, extra)
-    }
-
-    /// Why a release cannot be loaded now.
-    pub(super) fn refusal(&mut self, version: &str, now: DateTime<Utc>) -> Option<Refusal> {
-        self.active().find_map(|(fault, state)| {
-            let WorldFault::UpdateRefused { reason, version: only, minutes: scripted, .. } = fault else { return None };
-            if only.as_ref().is_some_and(|v| v != version) {
-                return None;
-            }
-            // The first try starts its clock, and a later one may find that it has run out.
-            match (*state, *scripted) {
-                (State::Active { until: Some(until) }, _) if until <= now => {
-                    *state = State::Over;
-                    return None;
-                }
-                (State::Active { until: None }, Some(m)) => *state = State::Active { until: Some(now + minutes(m)) },
-                (State::Waiting | State::Active { .. } | State::Over, _) => {}
-            }
-            Some(*reason)
-        })
-    }
-
-    /// Whether a node that has just booted is scripted to boot once more; asked, it is used up.
-    pub(super) fn boots_again(&mut self, node: &str) -> bool {
-        let found = self
-            .active()
-            .find(|(fault, _)| matches!(fault, WorldFault::NodeRebootsTwice { node: twice, .. } if node_name(twice) == node));
-        found.map(|(_, state)| *state = State::Over).is_some()
-    }
-
-    /// Whether the pods of a node that has just booted into another plugin are scripted to find no network; asked, it is used up.
-    pub(super) fn strands_pods(&mut self, node: &str) -> bool {
-        let found = self
-            .active()
-            .find(|(fault, _)| matches!(fault, WorldFault::PodsStranded { node: named, .. } if node_name(named) == node));
-        found.map(|(_, state)| *state = State::Over).is_some()
-    }
-
-    /// Whether the API server is scripted to be away now.
-    pub(super) fn api_away(&self) -> bool {
-        self.slots.iter().any(|(fault, state)| matches!((fault, state), (WorldFault::ApiAway { .. }, State::Active { .. })))
-    }
-
-    /// Whether an operator is scripted to be degraded now.
-    pub(super) fn degraded(&self, operator: &str) -> bool {
-        self.slots.iter().any(|(fault, state)| {
-            matches!(state, State::Active { .. })
-                && matches!(fault, WorldFault::OperatorDegraded { operator: o, .. } if o == operator)
-        })
-    }
-}
-
-/// Whether two rendered configs differ in nothing but the files of machine configs that a scenario added.
-pub(super) fn differ_by_script(old: &Value, new: &Value) -> bool {
-    let without = |rendered: &Value| {
-        let mut spec = rendered["spec"].clone();
-        if let Some(files) = spec.pointer_mut("/config/storage/files").and_then(Value::as_array_mut) {
-            files.retain(|file| file["path"] != ADDED_FILE);
-        }
-        spec
-    };
-    old["spec"] != new["spec"] && without(old) == without(new)
-}
-
-/// A node as scripts name it: `worker/0` is the first of its pool.
-pub(super) fn node_name(text: &str) -> String {
-    text.replacen('/', "-", 1)
-}
 
 /// Begins and ends the scripted faults.
 pub(super) struct Disruptions;
@@ -365,30 +217,6 @@ fn block_drain(cx: &Cx<'_>, node: &str) {
     {
         cx.create(&PDBS, budget);
     }
-}
-
-/// Runs a workload of one pod, with these finalizers, on one node and nowhere else; says what the pod is called.
-pub(super) fn settle_on(cx: &Cx<'_>, workload: &Workload, node: &str, finalizers: &[&str]) -> Option<String> {
-    let (mut deployment, mut set) = deployment_objects(workload);
-    for object in [&mut deployment, &mut set] {
-        object["spec"]["template"]["spec"]["nodeSelector"] = json!({ "kubernetes.io/hostname": node });
-    }
-    cx.create(&NAMESPACES, json!({ "metadata": { "name": LEGACY }, "status": { "phase": "Active" } }));
-    let deployment = cx.create(&DEPLOYMENTS, deployment)?;
-    set["metadata"]["ownerReferences"] = owner("Deployment", &deployment);
-    let set = cx.create(&REPLICASETS, set)?;
-    let mut pod = pod_of(&set["spec"]["template"], LEGACY, &format!("{}-x7k2p", name(&set)));
-    pod["metadata"]["ownerReferences"] = owner("ReplicaSet", &set);
-    if !finalizers.is_empty() {
-        pod["metadata"]["finalizers"] = json!(finalizers);
-    }
-    start(&mut pod, node, &crate::clock::rfc3339(cx.now));
-    cx.create(&PODS, pod).map(|pod| name(&pod).to_owned())
-}
-
-fn owner(kind: &str, object: &Value) -> Value {
-    json!([{ "apiVersion": "apps/v1", "kind": kind, "name": name(object), "uid": object["metadata"]["uid"], "controller": true,
-        "blockOwnerDeletion": true }])
 }
 
 /// Lets the first settled node of a pool report an error.

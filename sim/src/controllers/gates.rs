@@ -7,11 +7,10 @@ use serde_json::Value;
 use super::mirror::News;
 use super::{Controller, Cx};
 use crate::store::resources::{CLOUDCREDENTIALS, CLUSTEROPERATORS, CLUSTERSERVICEVERSIONS, CLUSTERVERSIONS, SECRETS};
+use crate::world::config::PROPERTIES;
 use crate::world::graph::{kubernetes, ordinal, parse, release};
 use crate::world::json::{Said, annotation, name, namespace, set_condition, text};
 
-/// The annotation in which OLM keeps the properties of what it installed; it judges this one alone.
-pub(crate) const PROPERTIES: &str = "operatorframework.io/properties";
 /// The minor release since which OLM names the largest release that an operator supports.
 const NAMES_LARGEST_SINCE: u64 = 18;
 /// Nodes that are named one by one.

@@ -3,7 +3,7 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use super::disruptions::{ScriptedReboot, differ_by_script};
+use super::fault_schedule::{ScriptedReboot, differ_by_script};
 use super::ledger::{ApiOutage, Reboot};
 use super::mirror::{Mirror, News};
 use super::{Controller, Cx, Shared, earlier, minutes};
@@ -13,8 +13,8 @@ use crate::store::resources::{MACHINECONFIGS, NODENETWORKCONFIGURATIONPOLICIES, 
 use crate::world::graph::Release;
 use crate::world::json::{Said, annotation, set_condition, text};
 use crate::world::network::Network;
-use crate::world::nodes::{beat, install, kubelet_conditions, mco};
-use crate::world::pools::prepared_for;
+use crate::world::nodes::{beat, install, kubelet_conditions};
+use crate::world::pools::{mco, prepared_for};
 use crate::world::shape::NetworkPlugin;
 use crate::world::workloads::{is_probed, mark_ready};
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use super::capacity::{Amount, Load};
 use super::node_facts::NodeFacts;
-use super::scheduler::{Amount, Load};
 use crate::store::resources::{NODES, PODS};
 use crate::store::{Change, ChangeKind, Resource, Store};
 use crate::world::json::{condition_is, has_annotation, name, namespace, text};

@@ -1,19 +1,25 @@
 //! What the rarer scripted faults do to the cluster.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::Cx;
-use super::disruptions::{LEGACY, node_name, settle_on};
+use super::fault_schedule::node_name;
 use super::hosts::{add_taint, remove_taints};
 use crate::kube_ovn::Database;
 use crate::scenario::{Pressure, WorldFault};
 use crate::store::Preconditions;
-use crate::store::resources::{CERTIFICATESIGNINGREQUESTS, MACHINES, NETWORKS_OPERATOR, NODES, PODS};
+use crate::store::resources::{
+    CERTIFICATESIGNINGREQUESTS, DEPLOYMENTS, MACHINES, NAMESPACES, NETWORKS_OPERATOR, NODES, PODS, REPLICASETS,
+};
 use crate::world::json::{Said, annotation, cordoned, name, set_condition, text};
 use crate::world::network::{CLUSTER, Network};
-use crate::world::nodes::{MACHINE_API, mco};
+use crate::world::nodes::MACHINE_API;
+use crate::world::pools::mco;
 use crate::world::shape::PodRequests;
-use crate::world::workloads::Workload;
+use crate::world::workloads::{Workload, deployment_objects, pod_of, start};
+
+/// The namespace of the pods that block drains.
+pub(super) const LEGACY: &str = "legacy";
 
 /// The finalizer of a pod that does not end.
 const FINALIZER: &str = "example.com/flush-before-exit";
@@ -183,4 +189,28 @@ fn delete_machine(cx: &mut Cx<'_>, node: &str) {
         Ok(_) if untouched => cx.shared.board.note_deleted(name(machine)),
         Ok(_) | Err(_) => tracing::debug!(node, "the machine was already gone or being deleted"),
     }
+}
+
+/// Runs a workload of one pod, with these finalizers, on one node and nowhere else; says what the pod is called.
+pub(super) fn settle_on(cx: &Cx<'_>, workload: &Workload, node: &str, finalizers: &[&str]) -> Option<String> {
+    let (mut deployment, mut set) = deployment_objects(workload);
+    for object in [&mut deployment, &mut set] {
+        object["spec"]["template"]["spec"]["nodeSelector"] = json!({ "kubernetes.io/hostname": node });
+    }
+    cx.create(&NAMESPACES, json!({ "metadata": { "name": LEGACY }, "status": { "phase": "Active" } }));
+    let deployment = cx.create(&DEPLOYMENTS, deployment)?;
+    set["metadata"]["ownerReferences"] = owner("Deployment", &deployment);
+    let set = cx.create(&REPLICASETS, set)?;
+    let mut pod = pod_of(&set["spec"]["template"], LEGACY, &format!("{}-x7k2p", name(&set)));
+    pod["metadata"]["ownerReferences"] = owner("ReplicaSet", &set);
+    if !finalizers.is_empty() {
+        pod["metadata"]["finalizers"] = json!(finalizers);
+    }
+    start(&mut pod, node, &crate::clock::rfc3339(cx.now));
+    cx.create(&PODS, pod).map(|pod| name(&pod).to_owned())
+}
+
+fn owner(kind: &str, object: &Value) -> Value {
+    json!([{ "apiVersion": "apps/v1", "kind": kind, "name": name(object), "uid": object["metadata"]["uid"], "controller": true,
+        "blockOwnerDeletion": true }])
 }

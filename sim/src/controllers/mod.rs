@@ -2,6 +2,7 @@
 
 pub(crate) mod backup;
 pub(crate) mod budgets;
+mod capacity;
 mod central;
 mod certificates;
 mod cloud_controller;
@@ -11,6 +12,7 @@ mod daemons;
 mod databases;
 mod deployments;
 mod disruptions;
+mod fault_schedule;
 pub(crate) mod gates;
 mod guards;
 mod hosts;
@@ -32,6 +34,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use chrono::{DateTime, TimeDelta, Utc};
+use fault_schedule::Board;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
@@ -51,7 +54,6 @@ use crate::world::json::time;
 use crate::world::network::Network;
 use crate::world::shape::{ClusterShape, NetworkPlugin};
 use crate::world::signers::ClientCa;
-use disruptions::Board;
 use hosts::Host;
 use ledger::Ledger;
 use mirror::{Mirror, News};

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::world::json::{annotation, cordoned, label, name, node_ready, text};
-use crate::world::nodes::mco;
+use crate::world::pools::mco;
 
 /// A node, as far as it is counted, compared and sorted.
 #[derive(Clone, Debug, PartialEq, Eq)]

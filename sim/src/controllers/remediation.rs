@@ -15,8 +15,7 @@ use crate::rng::Rng;
 use crate::store::resources::{CLUSTERSERVICEVERSIONS, CLUSTERVERSIONS, MACHINECONFIGS, MACHINEHEALTHCHECKS, NODEHEALTHCHECKS};
 use crate::world::graph::Release;
 use crate::world::json::{Said, annotation, condition, condition_is, name, node_ready, selects, set_condition, text, time};
-use crate::world::nodes::mco;
-use crate::world::pools::RELEASE;
+use crate::world::pools::{RELEASE, mco};
 
 /// The controller behind NodeHealthChecks.
 pub(super) struct Remediation {

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::{Hazard, as_usual, calm, lay, lay_node, of, on};
 use crate::scenario::{Pressure, When, WorldFault};
-use crate::world::nodes::mco;
+use crate::world::pools::mco;
 use crate::world::shape::ClusterShape;
 
 pub(super) const ALL: &[Hazard] = &[

@@ -8,10 +8,11 @@ pub(crate) mod disks;
 mod handle;
 mod log_file;
 mod model;
+mod nodes;
 pub(crate) mod objects;
 pub mod real;
 mod rooms;
-mod shape;
+pub(crate) mod shape;
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;

@@ -4,8 +4,6 @@ use std::net::Ipv4Addr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::world::shape::ClusterShape;
-
 /// Kube-OVN and ovn-central on a cluster that is plain Kubernetes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -122,24 +120,12 @@ impl KubeOvnShape {
     pub fn image(&self) -> String {
         format!("docker.io/kubeovn/kube-ovn:v{}", self.version)
     }
-
-    /// Every node of a cluster of this shape with its address, control plane first.
-    pub fn nodes(&self, shape: &ClusterShape) -> Vec<(String, Ipv4Addr)> {
-        let names = shape.nodes_by_pool().into_iter().flat_map(|(_, nodes)| nodes);
-        names.zip(u32::from(self.address_base)..).map(|(name, address)| (name, Ipv4Addr::from(address))).collect()
-    }
-
-    /// The nodes that are members of ovn-central at the start.
-    pub fn member_nodes(&self, shape: &ClusterShape) -> Vec<(String, Ipv4Addr)> {
-        let mut nodes = self.nodes(shape);
-        nodes.truncate(self.members.unwrap_or(shape.control_plane).min(shape.control_plane));
-        nodes
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::world::shape::ClusterShape;
 
     #[test]
     fn ovs_pods_wait_to_be_deleted_up_to_1_11() {

@@ -3,8 +3,8 @@
 use http::Method;
 use serde_json::{Value, json};
 
+use super::account::Account;
 use super::answer::{Answer, Question, Service};
-use super::handle::Account;
 
 /// The catalog, with the scheme and host by which the client came.
 pub(super) fn catalog(account: &Account, base: &str) -> Value {

@@ -5,7 +5,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::answer::{Answer, Question, Refusal};
-use super::state::{Kind, Owner, State, seconds};
+use super::state::{Kind, Owner, Rebooting, State, seconds};
 use crate::machine_daemon::PowerCycle;
 use crate::world::json::text;
 
@@ -13,16 +13,6 @@ use crate::world::json::text;
 const SOFT: TimeDelta = TimeDelta::seconds(25);
 /// The same where nobody asks the guest.
 const HARD: TimeDelta = TimeDelta::seconds(10);
-
-/// What was done to a server, newest first.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Actions(Vec<Value>);
-
-/// A reboot that Nova has not finished.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Rebooting {
-    until: DateTime<Utc>,
-}
 
 pub(super) fn answer(state: &mut State, question: &Question<'_>) -> Result<Answer, Refusal> {
     let ["v2.1", "servers", path @ ..] = question.path else { return Err(no_such_path()) };

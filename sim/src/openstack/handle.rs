@@ -7,12 +7,11 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
+use super::account::Account;
 use super::answer::Service;
-use super::load_balancer::Transition;
-use super::state::{CloudObject, Kind, State};
+use super::state::{CloudObject, CloudRecord, Kind, State, Transition};
 use crate::clock::SimClock;
 use crate::machine_daemon::Units;
-use crate::rng::Rng;
 
 /// The cloud under the cluster; clones are the same one.
 #[derive(Clone)]
@@ -28,69 +27,6 @@ impl fmt::Debug for OpenStack {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("OpenStack")
     }
-}
-
-/// What a client needs to be let in.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Account {
-    /// The path under which Keystone answers.
-    pub auth_path: &'static str,
-    /// The region of every service.
-    pub region: &'static str,
-    /// An application credential's id, name and secret.
-    pub application_credential_id: String,
-    /// Its name.
-    pub application_credential_name: &'static str,
-    /// Its secret.
-    pub application_credential_secret: String,
-    /// The user whose it is.
-    pub username: &'static str,
-    /// The user's id.
-    pub user_id: String,
-    /// The user's password.
-    pub password: String,
-    /// The domain of the user and the project.
-    pub domain: &'static str,
-    /// The project.
-    pub project: &'static str,
-    /// The project's id.
-    pub project_id: String,
-}
-
-impl Account {
-    pub(super) fn invent(rng: &mut Rng) -> Self {
-        let mut id = || rng.uuid().simple().to_string();
-        Self {
-            auth_path: "/identity/v3",
-            region: "RegionOne",
-            application_credential_id: id(),
-            application_credential_name: "harbour-maintenance",
-            application_credential_secret: id(),
-            username: "harbour-admin",
-            user_id: id(),
-            password: id(),
-            domain: "Default",
-            project: "harbour",
-            project_id: id(),
-        }
-    }
-}
-
-/// One request that changed something, or would have.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CloudRecord {
-    /// When it came.
-    pub at: DateTime<Utc>,
-    /// Its method.
-    pub method: String,
-    /// Its path and query.
-    pub path: String,
-    /// Its body; null for none.
-    pub body: Value,
-    /// The status of the answer.
-    pub status: u16,
-    /// Whether the client got the answer.
-    pub heard: bool,
 }
 
 /// What goes wrong between clients and services.

@@ -4,9 +4,9 @@ use chrono::{DateTime, TimeDelta, Utc};
 use http::{HeaderMap, Method};
 use serde_json::{Value, json};
 
+use super::account::Account;
 use super::answer::{Answer, Question, Refusal};
 use super::catalog::catalog;
-use super::handle::Account;
 use super::state::State;
 use crate::world::json::text;
 

@@ -5,25 +5,11 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::answer::{Answer, Question, Refusal};
-use super::state::{Kind, State};
+use super::state::{Kind, Next, State, Transition};
 use crate::world::json::text;
 
 /// How long a load balancer takes to go.
 const DELETION: TimeDelta = TimeDelta::seconds(12);
-
-/// What becomes of a load balancer, and when.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Transition {
-    at: DateTime<Utc>,
-    to: Next,
-}
-
-#[derive(Clone, Copy, Debug)]
-enum Next {
-    Active,
-    Error,
-    Gone,
-}
 
 impl Transition {
     /// It is well again at this time.

@@ -3,6 +3,7 @@
 //! They answer at the address of the Kubernetes API, each under its own path; the catalog in a token's body names these. Time is that
 //! of the cluster. What they answer where something is in use, pending or gone is what the real services answer.
 
+mod account;
 mod answer;
 mod catalog;
 mod compute;
@@ -13,10 +14,11 @@ mod network;
 mod service;
 mod state;
 
+pub use account::Account;
 pub(crate) use compute::server;
-pub use handle::{Account, CloudRecord, OpenStack};
+pub use handle::OpenStack;
 pub(crate) use load_balancer::balancer;
 pub(crate) use network::objects;
 pub(crate) use service::serves;
 pub(crate) use state::State;
-pub use state::{CloudObject, Kind, Owner};
+pub use state::{CloudObject, CloudRecord, Kind, Owner};

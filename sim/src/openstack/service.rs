@@ -6,8 +6,8 @@ use http::{HeaderName, HeaderValue, Method, Response, StatusCode, header};
 use serde_json::Value;
 
 use super::answer::{Answer, Question, Refusal, Service};
-use super::handle::{CloudRecord, OpenStack};
-use super::state::State;
+use super::handle::OpenStack;
+use super::state::{CloudRecord, State};
 use super::{catalog, compute, identity, load_balancer, network};
 use crate::api::{ConnectionLost, SimBody};
 

@@ -5,9 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
-use super::compute::{Actions, Rebooting};
-use super::handle::{Account, CloudRecord};
-use super::load_balancer::Transition;
+use super::account::Account;
 use crate::machine_daemon::PowerCycle;
 use crate::rng::Rng;
 use crate::world::json::text;
@@ -234,4 +232,45 @@ impl State {
 /// A time as Neutron and Nova write it.
 pub(super) fn seconds(at: DateTime<Utc>) -> String {
     at.format("%Y-%m-%dT%H:%M:%SZ").to_string()
+}
+
+/// One request that changed something, or would have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CloudRecord {
+    /// When it came.
+    pub at: DateTime<Utc>,
+    /// Its method.
+    pub method: String,
+    /// Its path and query.
+    pub path: String,
+    /// Its body; null for none.
+    pub body: Value,
+    /// The status of the answer.
+    pub status: u16,
+    /// Whether the client got the answer.
+    pub heard: bool,
+}
+
+/// What was done to a server, newest first.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Actions(pub(super) Vec<Value>);
+
+/// A reboot that Nova has not finished.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Rebooting {
+    pub(super) until: DateTime<Utc>,
+}
+
+/// What becomes of a load balancer, and when.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Transition {
+    pub(super) at: DateTime<Utc>,
+    pub(super) to: Next,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Next {
+    Active,
+    Error,
+    Gone,
 }

@@ -4,7 +4,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Map, Value, json};
 
 use super::json::{annotation, condition, name, namespace, text, time};
-use super::nodes::mco;
+use super::pools::mco;
 use super::shape::AlertShape;
 use crate::clock::rfc3339;
 use crate::store::Store;

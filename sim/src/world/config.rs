@@ -6,10 +6,12 @@ use super::operators::OPERATORS;
 use super::shape::{NetworkPlugin, Platform};
 use super::signers::SIGNERS;
 use super::{CLUSTER_AGE, Draft, Plan};
-use crate::controllers::gates::PROPERTIES;
 use crate::store::resources::{
     APIREQUESTCOUNTS, CLUSTERSERVICEVERSIONS, CONFIGMAPS, ETCDS, INFRASTRUCTURES, NAMESPACES, PROXIES, SECRETS,
 };
+
+/// The annotation in which OLM keeps the properties of what it installed; it judges this one alone.
+pub(crate) const PROPERTIES: &str = "operatorframework.io/properties";
 
 /// The ConfigMap that tells the machine-config operator its release.
 pub(crate) const MCO_IMAGES: (&str, &str) = ("openshift-machine-config-operator", "machine-config-operator-images");

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::json::{name, text};
-use super::nodes::mco;
+use super::pools::mco;
 use super::{Draft, Plan, pools};
 use crate::store::resources::{MACHINEOSBUILDS, MACHINEOSCONFIGS};
 

@@ -15,6 +15,7 @@ pub(crate) mod nodes;
 pub(crate) mod operators;
 mod overlays;
 pub(crate) mod placement;
+mod pods;
 pub(crate) mod pools;
 pub mod shape;
 pub(crate) mod signers;
@@ -152,7 +153,7 @@ fn openshift(plan: &mut Plan<'_>) -> Vec<Draft> {
     match &plan.shape.copied {
         None => {
             drafts.extend(nodes::drafts(plan));
-            drafts.extend(workloads::drafts(plan));
+            drafts.extend(pods::drafts(plan));
         }
         Some(copied) => drafts.extend(copied.drafts(plan)),
     }

@@ -5,14 +5,13 @@ use serde_json::{Value, json};
 
 use super::graph::Release;
 use super::json::{Said, set_condition};
+use super::pools::mco;
 use super::shape::{ARBITER, ClusterShape, NodeSize};
 use super::{Draft, Plan, pools};
 use crate::clock::rfc3339;
 use crate::rng::Rng;
 use crate::store::resources::{MACHINEHEALTHCHECKS, MACHINES, MACHINESETS, NODEHEALTHCHECKS, NODES};
 
-/// Prefix of the machine-config operator's annotations.
-pub(crate) const MCO: &str = "machineconfiguration.openshift.io/";
 /// The namespace of machines.
 pub(crate) const MACHINE_API: &str = "openshift-machine-api";
 /// The annotation whose presence pauses a health check.
@@ -33,11 +32,6 @@ pub(crate) struct NodePlan<'a> {
     pub(crate) release: &'a Release,
     pub(crate) now: DateTime<Utc>,
     pub(crate) shape: &'a ClusterShape,
-}
-
-/// The key of one of the machine-config operator's annotations.
-pub(crate) fn mco(key: &str) -> String {
-    format!("{MCO}{key}")
 }
 
 /// The zone of the nth node of a pool.

@@ -4,6 +4,9 @@ use serde_json::{Value, json};
 
 use super::json::{expression_holds, name, text};
 
+/// The label whose value tells Windows nodes from others.
+pub(crate) const OS: &str = "kubernetes.io/os";
+
 /// Whether a node matches the selector of a pod's `spec` and at least one term of its required affinity.
 pub(crate) fn selects_node(spec: &Value, node: &Value) -> bool {
     let labels = &node["metadata"]["labels"];
@@ -39,4 +42,9 @@ fn field_holds(requirement: &Value, node: &Value) -> bool {
 
 fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Whether a node runs Windows.
+pub(crate) fn is_windows(node: &serde_json::Value) -> bool {
+    node["metadata"]["labels"][OS] == "windows"
 }

@@ -5,10 +5,17 @@ use serde_json::{Value, json};
 use super::graph::Release;
 use super::json::{Said, name, selects, set_condition, text};
 use super::network::HostNetwork;
-use super::nodes::mco;
 use super::shape::{ARBITER, NetworkPlugin, PoolShape};
 use super::{Draft, Plan};
 use crate::store::resources::{MACHINECONFIGPOOLS, MACHINECONFIGS};
+
+/// Prefix of the machine-config operator's annotations.
+pub(crate) const MCO: &str = "machineconfiguration.openshift.io/";
+
+/// The key of one of the machine-config operator's annotations.
+pub(crate) fn mco(key: &str) -> String {
+    format!("{MCO}{key}")
+}
 
 /// The label by which pools select machine configs.
 pub(crate) const ROLE: &str = "machineconfiguration.openshift.io/role";

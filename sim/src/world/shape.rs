@@ -8,7 +8,7 @@ use thiserror::Error;
 
 use super::graph::{UpdateGraph, kubernetes, name_of, ordinal, parse};
 use super::snapshot::Snapshot;
-use crate::kube_ovn::KubeOvnShape;
+use crate::kube_ovn::shape::KubeOvnShape;
 use crate::kuryr::KuryrShape;
 pub use add_ons::AddOns;
 pub use parts::{AlertShape, Credentials, CredentialsMode, Extra, Mirror, NetworkPlugin, NodeSize, Platform, PodRequests};

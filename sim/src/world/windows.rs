@@ -3,19 +3,12 @@
 use serde_json::json;
 
 use super::nodes::{capacity, kubelet_conditions, zone};
+use super::placement::OS;
 use super::{Draft, Plan};
 use crate::store::resources::NODES;
 
-/// The label whose value tells Windows nodes from others.
-pub(crate) const OS: &str = "kubernetes.io/os";
-
 pub(super) fn drafts(plan: &mut Plan<'_>) -> Vec<Draft> {
     (0..plan.shape.add_ons.windows_nodes).map(|index| node(plan, index)).collect()
-}
-
-/// Whether a node runs Windows.
-pub(crate) fn is_windows(node: &serde_json::Value) -> bool {
-    node["metadata"]["labels"][OS] == "windows"
 }
 
 fn node(plan: &mut Plan<'_>, index: usize) -> Draft {

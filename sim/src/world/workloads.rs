@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::config::namespace;
 use super::shape::{ARBITER, NetworkPlugin, PodRequests};
-use super::{Draft, Plan, awkward, guards};
+use super::{Draft, Plan};
 use crate::clock::rfc3339;
 use crate::store::resources::{DAEMONSETS, DEPLOYMENTS, PDBS, PODS, REPLICASETS};
 
@@ -19,7 +19,7 @@ const DAEMONS: [(&str, &str); 5] = [
 ];
 
 /// All daemon sets of a platform with this network.
-fn daemons(plugin: NetworkPlugin) -> impl Iterator<Item = (&'static str, &'static str)> {
+pub(super) fn daemons(plugin: NetworkPlugin) -> impl Iterator<Item = (&'static str, &'static str)> {
     DAEMONS.into_iter().chain([plugin.daemon_set()])
 }
 
@@ -46,54 +46,19 @@ pub(crate) struct Workload {
     pub(crate) budget: Option<Value>,
 }
 
-pub(super) fn drafts(plan: &mut Plan<'_>) -> Vec<Draft> {
-    let nodes = nodes_by_role(plan);
-    let compact = plan.shape.workers() == 0;
-    let mut all = vec![];
-    for (ns, name) in daemons(plan.shape.network) {
-        all.push(daemon_set(ns, name, nodes.iter().map(|(_, n)| n.len()).sum()));
-        for node in nodes.iter().flat_map(|(_, nodes)| nodes) {
-            let pod = daemon_pod(plan, ns, name, node);
-            all.push(pod);
-        }
-    }
-    let masters: Vec<String> = nodes.iter().filter(|(role, _)| role == "master").flat_map(|(_, n)| n).cloned().collect();
-    all.extend(masters.iter().flat_map(|node| STATIC_PODS.map(|(ns, name)| static_pod(plan, ns, name, node))));
-    all.extend(guards::drafts(plan, &masters));
-    // An arbiter has a vote in etcd, and nothing else of the control plane.
-    let has_arbiter = plan.shape.has_arbiter();
-    let arbiters = nodes.iter().filter(|(role, _)| has_arbiter && role == ARBITER).flat_map(|(_, n)| n);
-    all.extend(arbiters.map(|node| static_pod(plan, STATIC_PODS[0].0, STATIC_PODS[0].1, node)));
-    for workload in workloads(plan) {
-        if !workload.namespace.starts_with("openshift-") {
-            all.push(namespace(&workload.namespace));
-        }
-        let candidates: Vec<&String> =
-            nodes.iter().filter(|(role, _)| role_runs_on(&workload.role, role, compact)).flat_map(|(_, n)| n).collect();
-        all.extend(deployment_drafts(plan, &workload, &candidates));
-    }
-    let homes: Vec<&String> =
-        nodes.iter().filter(|(role, _)| role_runs_on("worker", role, compact)).flat_map(|(_, n)| n).collect();
-    all.extend(awkward::drafts(plan, &homes));
-    // Several applications share a namespace.
-    let mut seen = std::collections::BTreeSet::new();
-    all.retain(|d| d.resource != crate::store::resources::NAMESPACES || seen.insert(super::json::name(&d.object).to_owned()));
-    all
-}
-
 /// Whether pods for `wanted` run on nodes of pool `pool`: a custom pool's nodes are workers, too, and so is the control plane of a
 /// `compact` cluster.
-fn role_runs_on(wanted: &str, pool: &str, compact: bool) -> bool {
+pub(super) fn role_runs_on(wanted: &str, pool: &str, compact: bool) -> bool {
     wanted == pool || (wanted == "worker" && pool != ARBITER && (pool != "master" || compact))
 }
 
-fn nodes_by_role(plan: &Plan<'_>) -> Vec<(String, Vec<String>)> {
+pub(super) fn nodes_by_role(plan: &Plan<'_>) -> Vec<(String, Vec<String>)> {
     let master = ("master".to_owned(), plan.shape.control_plane);
     let pools = std::iter::once(master).chain(plan.shape.pools.iter().map(|p| (p.name.clone(), p.nodes)));
     pools.map(|(pool, n)| (pool.clone(), (0..n).map(|i| format!("{pool}-{i}")).collect())).collect()
 }
 
-fn workloads(plan: &Plan<'_>) -> Vec<Workload> {
+pub(super) fn workloads(plan: &Plan<'_>) -> Vec<Workload> {
     let workers = if plan.shape.workers() == 0 { plan.shape.control_plane } else { plan.shape.workers() };
     let has_infra = plan.shape.pools.iter().any(|p| p.name == "infra" && p.nodes > 1);
     let infra = if has_infra { "infra" } else { "worker" };
@@ -142,7 +107,7 @@ fn workloads(plan: &Plan<'_>) -> Vec<Workload> {
 
 const APP_REPLICAS: usize = 4;
 
-fn daemon_set(ns: &str, name: &str, nodes: usize) -> Draft {
+pub(super) fn daemon_set(ns: &str, name: &str, nodes: usize) -> Draft {
     let mut object = daemon_set_object(ns, name);
     object["status"] = json!({ "currentNumberScheduled": nodes, "desiredNumberScheduled": nodes, "numberAvailable": nodes, "numberMisscheduled": 0,
         "numberReady": nodes, "updatedNumberScheduled": nodes, "observedGeneration": 1 });
@@ -163,7 +128,7 @@ fn daemon_template(name: &str) -> Value {
         "containers": containers(name, PodRequests::default()), "tolerations": [{ "operator": "Exists" }] } })
 }
 
-fn daemon_pod(plan: &mut Plan<'_>, ns: &str, name: &str, node: &str) -> Draft {
+pub(super) fn daemon_pod(plan: &mut Plan<'_>, ns: &str, name: &str, node: &str) -> Draft {
     let mut pod = pod_object(ns, &format!("{name}-{}", plan.suffix()), &json!({ "app": name }), name, 30);
     pod["metadata"]["labels"][REVISION_HASH] = json!(template_hash(&daemon_template(name)));
     pod["spec"]["tolerations"] = json!([{ "operator": "Exists" }]);
@@ -186,7 +151,7 @@ pub(crate) fn daemon_pods(node: &str, plugin: NetworkPlugin) -> Vec<(&'static st
     daemons(plugin).map(pod).collect()
 }
 
-fn static_pod(plan: &Plan<'_>, ns: &str, name: &str, node: &str) -> Draft {
+pub(super) fn static_pod(plan: &Plan<'_>, ns: &str, name: &str, node: &str) -> Draft {
     let mut pod = pod_object(ns, &format!("{name}-{node}"), &json!({ "app": name }), name, 30);
     pod["metadata"]["annotations"] = json!({ "kubernetes.io/config.mirror": "", "kubernetes.io/config.source": "file" });
     start(&mut pod, node, &plan.ago(POD_AGE));

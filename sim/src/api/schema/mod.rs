@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use super::validate::Type;
+use super::field_type::Type;
 use crate::store::{Cause, Resource};
 
 /// What a field holds.

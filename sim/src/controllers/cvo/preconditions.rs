@@ -3,7 +3,6 @@
 use semver::Version;
 use serde_json::Value;
 
-use super::upgradeable::is_overridden;
 use crate::world::graph::{ordinal, parse};
 use crate::world::json::{condition, condition_is, text};
 
@@ -193,6 +192,11 @@ fn recommended(version: &Value, target: &str) -> Option<Unmet> {
         Some(c) => format!("RetrievedUpdates={} ({}), {unknown}", text(c, "/status"), text(c, "/reason")),
     };
     warn("UnknownUpdate", message)
+}
+
+/// Whether somebody took an object out of the version operator's hands.
+pub(super) fn is_overridden(version: &Value) -> bool {
+    version["spec"]["overrides"].as_array().is_some_and(|all| all.iter().any(|o| o["unmanaged"] == true))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use chrono::{DateTime, Utc};
 use serde_json::Value;
 
-use super::preconditions::current_version;
+use super::preconditions::{current_version, is_overridden};
 use crate::controllers::Cx;
 use crate::store::resources::{CLUSTEROPERATORS, CONFIGMAPS};
 use crate::world::config::{ADMIN_ACKS, ADMIN_GATES};
@@ -117,11 +117,6 @@ fn risks(cx: &Cx<'_>, version: &Value) -> Vec<Objection> {
     let operators = objecting(cx).into_iter();
     found.extend(operators.map(|o| risk(format!("ClusterOperatorUpgradeable-{}", o.operator), o.message)));
     found
-}
-
-/// Whether somebody took an object out of the version operator's hands.
-pub(super) fn is_overridden(version: &Value) -> bool {
-    version["spec"]["overrides"].as_array().is_some_and(|all| all.iter().any(|o| o["unmanaged"] == true))
 }
 
 /// The gates of a minor release that nobody acknowledged: key and text, by key.

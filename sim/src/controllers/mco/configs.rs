@@ -6,8 +6,8 @@ use crate::controllers::Cx;
 use crate::store::Preconditions;
 use crate::store::resources::{MACHINECONFIGS, NODES};
 use crate::world::json::{annotate, annotation, name};
-use crate::world::nodes::mco;
-use crate::world::windows::is_windows;
+use crate::world::placement::is_windows;
+use crate::world::pools::mco;
 
 /// The end of what a node reports when a config is gone.
 const NOT_FOUND: &str = "not found";

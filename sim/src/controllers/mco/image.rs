@@ -7,7 +7,7 @@ use crate::controllers::node_facts::NodeFacts;
 use crate::store::resources::{MACHINEOSBUILDS, MACHINEOSCONFIGS};
 use crate::world::image_mode::build_name;
 use crate::world::json::{annotate, annotation, condition_is, name, text};
-use crate::world::nodes::mco;
+use crate::world::pools::mco;
 
 /// What a pool's nodes run beside their config. An image belongs to a pool by the pool's name.
 #[derive(Clone, Debug, PartialEq, Eq)]

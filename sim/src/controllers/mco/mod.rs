@@ -26,9 +26,8 @@ use crate::world::config::MCO_IMAGES;
 use crate::world::graph::Release;
 use crate::world::json::{Said, annotate, name, set_condition, text};
 use crate::world::network::Network;
-use crate::world::nodes::mco;
 use crate::world::pools::{
-    CERTIFICATES_SINCE, RELEASE, configuration, rendered_name, rendered_object, selected, spell_out_conditions,
+    CERTIFICATES_SINCE, RELEASE, configuration, mco, rendered_name, rendered_object, selected, spell_out_conditions,
 };
 use image::Image;
 use membership::Membership;

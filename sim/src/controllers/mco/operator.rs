@@ -7,9 +7,8 @@ use crate::controllers::Cx;
 use crate::store::resources::{CLUSTEROPERATORS, MACHINECONFIGPOOLS, MACHINECONFIGS};
 use crate::world::graph::{Release, kubernetes, ordinal, parse};
 use crate::world::json::{Said, condition, condition_is, name, set_condition, text};
-use crate::world::nodes::mco;
 use crate::world::operators::{MACHINE_CONFIG, Operator};
-use crate::world::pools::{RELEASE, REQUIRED, controller_version};
+use crate::world::pools::{RELEASE, REQUIRED, controller_version, mco};
 
 /// The last minor release whose operator objects to a minor update while pools are updating.
 const OBJECTS_WHILE_UPDATING: u64 = 15;

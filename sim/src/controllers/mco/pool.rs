@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use super::image::Image;
 use crate::controllers::node_facts::NodeFacts;
 use crate::world::json::{Said, condition_is, name, selects, set_condition, text};
+use crate::world::placement::is_windows;
 use crate::world::pools::spell_out_conditions;
-use crate::world::windows::is_windows;
 
 /// The pools that select a node: none of a Windows node.
 pub(super) fn pools_selecting<'a>(pools: &'a [Arc<Value>], node: &Value) -> Vec<&'a str> {

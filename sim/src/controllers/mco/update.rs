@@ -13,7 +13,7 @@ use crate::rng::Rng;
 use crate::store::resources::NODES;
 use crate::world::graph::Release;
 use crate::world::json::{annotate, annotation, cordoned, node_ready};
-use crate::world::nodes::mco;
+use crate::world::pools::mco;
 
 /// The taint that goes with a cordon.
 const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";

@@ -3,22 +3,12 @@
 use chrono::TimeDelta;
 
 use super::World;
-use super::data::{Client, Pending};
+use super::data::{Client, Pending, Reply};
 use super::raft::{begin_removal, leave, mark};
 use super::server::{Data, Server};
 use super::status::{short, status};
 use crate::containers::Output;
 use crate::kube_ovn::Database;
-
-/// How a command goes on.
-pub(super) enum Reply {
-    /// It has ended.
-    Now(Output),
-    /// Nobody answers it.
-    Hangs,
-    /// It waits for the servers to agree.
-    Later(Pending),
-}
 
 /// What a server answers: a text, or an error's.
 type Answer = Result<String, String>;

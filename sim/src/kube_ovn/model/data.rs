@@ -7,7 +7,6 @@ use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
 use super::World;
-use super::control::Reply;
 use super::server::{Data, Server};
 use crate::containers::Output;
 use crate::kube_ovn::Database;
@@ -164,4 +163,14 @@ fn follow(server: &Server, pending: Pending, now: DateTime<Utc>) -> Reply {
         };
     }
     if now - pending.since > WAITS { Reply::Hangs } else { Reply::Later(pending) }
+}
+
+/// How a command goes on.
+pub(super) enum Reply {
+    /// It has ended.
+    Now(Output),
+    /// Nobody answers it.
+    Hangs,
+    /// It waits for the servers to agree.
+    Later(Pending),
 }

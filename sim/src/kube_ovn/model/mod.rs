@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use data::Reply;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
@@ -23,7 +24,6 @@ use super::{Backend, Database, Health, Member};
 use crate::clock::SimClock;
 use crate::containers::Output;
 use crate::rng::Rng;
-use control::Reply;
 use raft::{Net, Servers};
 use script::Script;
 use server::Disk;

@@ -14,9 +14,10 @@ use crate::store::resources::{
 use crate::store::{ApiError, Resource, Store};
 use crate::world::config::{namespace, namespaces};
 use crate::world::json::{self, annotation, condition_is, name, text, time};
-use crate::world::nodes::{MACHINE_FINALIZER, NodePlan, mco, node_object};
+use crate::world::nodes::{MACHINE_FINALIZER, NodePlan, node_object};
 use crate::world::operators::OPERATORS;
-use crate::world::windows::is_windows;
+use crate::world::placement::is_windows;
+use crate::world::pools::mco;
 use crate::world::workloads::start;
 use crate::world::{CLUSTER_AGE, Draft, Plan, image_mode, overlays, pools};
 

@@ -4,6 +4,7 @@ mod build;
 mod keep;
 mod notes;
 mod settle;
+mod to_shape;
 
 pub use keep::{KINDS, Kept, Reach};
 
@@ -11,7 +12,6 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read as _;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use chrono::{DateTime, Datelike as _, Utc};
 use serde::{Deserialize, Serialize};
@@ -20,10 +20,7 @@ use thiserror::Error;
 
 use super::graph::UpdateGraph;
 use super::json::{name, namespace, selects, text};
-use super::shape::{AddOns, AdminGate, ClusterShape, Objection, PoolShape, Timing};
-use super::signers::{SIGNERS, TO_KUBELET};
-use super::windows::is_windows;
-use crate::shape::NetworkPlugin;
+use super::placement::is_windows;
 
 /// A snapshot of a cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -205,97 +202,6 @@ impl Snapshot {
             inside.map(|node| name(node).to_owned()).collect()
         };
         pools.iter().map(|pool| (name(pool).to_owned(), members(name(pool)))).collect()
-    }
-
-    /// The shape of a simulated cluster that looks like this.
-    pub fn shape(self, seed: u64) -> ClusterShape {
-        self.settled().shape_at_rest(seed)
-    }
-
-    fn shape_at_rest(self, seed: u64) -> ClusterShape {
-        let pools = self.nodes_by_pool();
-        let count = |pool: &str| pools.iter().find(|(known, _)| known == pool).map_or(0, |(_, nodes)| nodes.len());
-        let others = self.of("MachineConfigPool").filter(|pool| name(pool) != "master");
-        let pool_shapes = others.map(|pool| PoolShape {
-            name: name(pool).to_owned(),
-            nodes: count(name(pool)),
-            max_unavailable: match &pool["spec"]["maxUnavailable"] {
-                Value::String(share) => share.clone(),
-                Value::Number(number) => number.to_string(),
-                Value::Null | Value::Bool(_) | Value::Array(_) | Value::Object(_) => "1".to_owned(),
-            },
-            paused: pool["spec"]["paused"] == true,
-        });
-        let version = self.one("ClusterVersion").map_or("", |v| text(v, "/status/desired/version")).to_owned();
-        ClusterShape {
-            seed,
-            control_plane: count("master"),
-            pools: pool_shapes.collect(),
-            channel: self.one("ClusterVersion").map_or("", |v| text(v, "/spec/channel")).to_owned(),
-            workloads_per_node: 0,
-            health_check_minutes: None,
-            signer_days: self.signer_days(),
-            admin_gates: self.gates(&version),
-            removed_apis: vec![],
-            installed_operators: vec![],
-            not_upgradeable: self.objections(),
-            overrides: false,
-            add_ons: AddOns { image_mode: self.image_mode(), ..AddOns::default() },
-            network: self.network(),
-            timing: Timing::default(),
-            graph: self.graph.clone(),
-            version,
-            copied: Some(Arc::new(self)),
-            ..ClusterShape::default()
-        }
-    }
-
-    /// The plugin, as far as its DaemonSet shows it. Kuryr would need its cloud, which no snapshot has.
-    fn network(&self) -> NetworkPlugin {
-        let is_sdn = |set: &Value| (text(set, "/metadata/namespace"), name(set)) == NetworkPlugin::Sdn.daemon_set();
-        if self.of("DaemonSet").any(is_sdn) { NetworkPlugin::Sdn } else { NetworkPlugin::Ovn }
-    }
-
-    /// Pools whose image is built on the cluster.
-    fn image_mode(&self) -> Vec<String> {
-        self.of("MachineOSConfig").map(|config| text(config, "/spec/machineConfigPool/name").to_owned()).collect()
-    }
-
-    /// Days until the signer of the kubelets' trust ends.
-    fn signer_days(&self) -> i64 {
-        let held = SIGNERS[TO_KUBELET].secret.map(|(_, name)| name);
-        let signer = self.of("Secret").find(|secret| Some(name(secret)) == held);
-        let end = signer.and_then(|s| super::json::time(s, "/metadata/annotations/auth.openshift.io~1certificate-not-after"));
-        end.map_or_else(|| ClusterShape::default().signer_days, |end| (end - self.taken).num_days())
-    }
-
-    /// The gates that are there, and one of the kind that the next minor release usually brings.
-    fn gates(&self, version: &str) -> Vec<AdminGate> {
-        let minor = super::graph::parse(version).minor;
-        let gates = self.of("ConfigMap").find(|map| name(map) == super::config::ADMIN_GATES.1);
-        let present = gates.and_then(|map| map["data"].as_object()).into_iter().flatten();
-        let gate = |(key, text): (&String, &Value)| AdminGate {
-            minor,
-            key: key.clone(),
-            text: text.as_str().unwrap_or_default().to_owned(),
-        };
-        present.map(gate).chain([AdminGate::api_removals(minor + 1)]).collect()
-    }
-
-    /// What operators object to of their own accord; the simulated ones find out some reasons for themselves.
-    fn objections(&self) -> Vec<Objection> {
-        let judged = ["operator-lifecycle-manager", "cloud-credential", "kube-apiserver", "machine-config"];
-        let others = self.of("ClusterOperator").filter(|o| !judged.contains(&name(o)));
-        let objection = |operator: &Value| {
-            let conditions = operator["status"]["conditions"].as_array()?;
-            let said = conditions.iter().find(|c| c["type"] == "Upgradeable" && c["status"] == "False")?;
-            Some(Objection {
-                operator: name(operator).to_owned(),
-                reason: text(said, "/reason").to_owned(),
-                message: text(said, "/message").to_owned(),
-            })
-        };
-        others.filter_map(objection).collect()
     }
 }
 

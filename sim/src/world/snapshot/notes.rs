@@ -7,8 +7,8 @@ use serde_json::Value;
 use super::{Kept, Snapshot, told};
 use crate::world::json::{condition_is, name, text};
 use crate::world::operators::OPERATORS;
+use crate::world::placement::is_windows;
 use crate::world::pools::ROLE;
-use crate::world::windows::is_windows;
 
 impl Snapshot {
     /// Everything that a rehearsal will do otherwise than the real cluster, for people; one line each.

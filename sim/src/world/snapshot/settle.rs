@@ -12,8 +12,7 @@ use crate::store::resources::{MACHINECONFIGPOOLS, MACHINECONFIGS, NODES};
 use crate::store::{ApiError, Store};
 use crate::world::graph::Release;
 use crate::world::json::{Said, annotate, annotation, condition_is, name, set_condition, text};
-use crate::world::nodes::mco;
-use crate::world::pools::{prepared_for, rendered_object};
+use crate::world::pools::{mco, prepared_for, rendered_object};
 
 impl Snapshot {
     /// Whether the version operator was applying a release.

@@ -1,0 +1,37 @@
+//! The worker that an engine shares with its clients.
+
+use tokio::sync::watch;
+
+use super::{Answer, Call, EngineError};
+use crate::worker::WorkerHandle;
+
+/// The worker of an engine, which stops when the last one lets go of it.
+pub(super) struct Running {
+    pub(super) worker: WorkerHandle,
+    pub(super) end: watch::Receiver<Option<EngineError>>,
+}
+
+impl Running {
+    pub(super) async fn call(&self, call: Call) -> Answer {
+        match self.worker.call(call).await {
+            Ok(answer) => answer,
+            Err(_) => Err(self.stopped().await),
+        }
+    }
+
+    pub(super) async fn stopped(&self) -> EngineError {
+        self.end.clone().wait_for(Option::is_some).await.ok().and_then(|end| end.clone()).unwrap_or(EngineError::Stopped)
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.worker.stop();
+    }
+}
+
+impl std::fmt::Debug for Running {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Running").field("end", &*self.end.borrow()).finish_non_exhaustive()
+    }
+}

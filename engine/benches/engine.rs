@@ -17,10 +17,10 @@ use std::time::{Duration, Instant};
 
 use counting::Counting;
 use serde::{Deserialize, Serialize};
-use windlass_engine::control::{Request, What};
+use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::{DiskJournal, Journal as _, JournalOptions};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, ActivityName, Clock, Effect, Json, Registry, RunId, Scrutiny, SystemClock,
+    Activity, ActivityContext, ActivityError, ActivityName, Clock, DeterminismCheck, Effect, Json, Registry, RunId, SystemClock,
     Timestamp, Until, Worker, WorkerOptions, WorkflowContext, WorkflowResult, replay_with,
 };
 
@@ -162,7 +162,7 @@ fn resume(runtime: &tokio::runtime::Runtime, scratch: &Path, finished: u32, targ
         let events = f64::from(u32::try_from(history.len())?);
         read.push(events / begun.elapsed().as_secs_f64());
         let begun = Instant::now();
-        replay_with(history, &registry(false), Scrutiny::Once)?;
+        replay_with(history, &registry(false), DeterminismCheck::Once)?;
         replayed.push(events / begun.elapsed().as_secs_f64());
     }
     let (time, lowest, highest) = spread(&mut times);
@@ -193,8 +193,8 @@ fn resume_here(runtime: &tokio::runtime::Runtime, dir: &Path) -> Result<(), Fail
     let run = journal.runs()?.first().ok_or("nothing to resume")?.run;
     let worker = worker(journal, true, Until::Ended);
     let handle = worker.handle();
-    let what = What::Signal { signal: "go on".to_owned(), payload: Json::null() };
-    let told = handle.tell(Request { run, by: "bench".to_owned(), reason: None, what });
+    let what = Action::Signal { signal: "go on".to_owned(), payload: Json::null() };
+    let told = handle.send(Request { run, by: "bench".to_owned(), reason: None, what });
     let (told, report) = runtime.block_on(futures::future::join(told, worker.run()));
     told??;
     report?;
@@ -208,7 +208,7 @@ fn park_here(runtime: &tokio::runtime::Runtime, dir: &Path, runs: u32) -> Result
     let measured = async {
         // One after the other, so that no queue of requests is measured.
         for number in 0..runs {
-            handle.tell(start(number, 3)?).await??;
+            handle.send(start(number, 3)?).await??;
         }
         let after = resident_kib()?;
         handle.stop();
@@ -229,7 +229,7 @@ fn drive(runtime: &tokio::runtime::Runtime, dir: &Path, runs: u32, each: u32) ->
     let requests = (0..runs).map(|number| start(number, each)).collect::<Result<Vec<_>, _>>()?;
     let (opened, begun) = (media.so_far().1, Instant::now());
     let elapsed = runtime.block_on(async {
-        let starts = futures::future::join_all(requests.into_iter().map(|request| handle.tell(request)));
+        let starts = futures::future::join_all(requests.into_iter().map(|request| handle.send(request)));
         let (answers, report) = futures::future::join(starts, worker.run()).await;
         for answer in answers {
             answer??;
@@ -257,7 +257,7 @@ fn registry(announce: bool) -> Registry {
 fn start(number: u32, each: u32) -> Result<Request, serde_json::Error> {
     let mut entropy = [0; 10];
     entropy[..4].copy_from_slice(&number.to_be_bytes());
-    let what = What::Start {
+    let what = Action::Start {
         workflow: "steps".to_owned(),
         revision: 1,
         build: "bench".to_owned(),

@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_engine::{
-    ActivityContext, ActivityError, Client, Effect, Engine, EngineError, Filter, Gate, OrFail as _, Probe, Registry, RetryPolicy,
-    StepDef, WorkflowContext, WorkflowDef, WorkflowError, WorkflowResult,
+    ActivityContext, ActivityError, Client, Effect, Engine, EngineError, Filter, Gate, OrFail as _, OutcomeCheck, Registry,
+    RetryPolicy, StepDef, WorkflowContext, WorkflowDef, WorkflowError, WorkflowResult,
 };
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -95,11 +95,11 @@ async fn book(cx: ActivityContext<World>, Order { id, cents }: Order) -> Result<
     if mood == 1 { Err(ActivityError::unknown("no-reply", "the bank's reply was lost")) } else { Ok(()) }
 }
 
-fn was_booked(cx: &ActivityContext<World>) -> Result<Probe<()>, ActivityError> {
+fn was_booked(cx: &ActivityContext<World>) -> Result<OutcomeCheck<()>, ActivityError> {
     let ledger = cx.world().ledger().and_then(io::read_to_string).transient("bank-down")?;
     Ok(match ledger.lines().find(|line| line.ends_with(&cx.idempotency_key())) {
-        Some(line) => Probe::Happened { output: (), evidence: line.to_owned() },
-        None => Probe::DidNotHappen("not in the ledger".to_owned()),
+        Some(line) => OutcomeCheck::Happened { output: (), evidence: line.to_owned() },
+        None => OutcomeCheck::DidNotHappen("not in the ledger".to_owned()),
     })
 }
 
@@ -112,7 +112,7 @@ fn registry(world: &Arc<World>) -> Registry {
         })
         .step(&RELEASE, world, async |cx, id| cx.world().set_stock(id, "free"))
         .step(&BOOK, world, book)
-        .probe(&BOOK, world, async |cx, _| was_booked(&cx))
+        .outcome_check(&BOOK, world, async |cx, _| was_booked(&cx))
         .step(&SHIP, world, async |cx, id| match id {
             9 => Err(ActivityError::transient("no-carrier", "no carrier goes there")),
             _ => cx.world().set_stock(id, "shipped").map(|()| format!("parcel-{id}")),

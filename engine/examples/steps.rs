@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
-use windlass_engine::control::{Request, What};
+use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::{DiskJournal, Journal as _, JournalOptions};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Clock, Effect, Json, Registry, RunId, SystemClock, Until, Worker,
@@ -114,7 +114,7 @@ fn open(dir: &Path) -> Result<DiskJournal, Box<dyn Error>> {
 
 async fn start(handle: &WorkerHandle, input: &Input) -> Result<RunId, Box<dyn Error>> {
     let run = RunId::generate(SystemClock.now());
-    let what = What::Start {
+    let what = Action::Start {
         workflow: "steps".to_owned(),
         revision: 1,
         build: "bench".to_owned(),
@@ -123,7 +123,7 @@ async fn start(handle: &WorkerHandle, input: &Input) -> Result<RunId, Box<dyn Er
         approvals: Vec::new(),
         plan: None,
     };
-    handle.tell(Request { run, by: "bench".to_owned(), reason: None, what }).await??;
+    handle.send(Request { run, by: "bench".to_owned(), reason: None, what }).await??;
     Ok(run)
 }
 
@@ -167,8 +167,8 @@ async fn resume(dir: &Path) -> Result<(), Box<dyn Error>> {
     let run = journal.runs()?.first().ok_or("nothing to resume")?.run;
     let worker = worker(journal, &bodies, Until::Ended);
     let handle = worker.handle();
-    let what = What::Signal { signal: "go".to_owned(), payload: Json::null() };
-    let told = handle.tell(Request { run, by: "bench".to_owned(), reason: None, what });
+    let what = Action::Signal { signal: "go".to_owned(), payload: Json::null() };
+    let told = handle.send(Request { run, by: "bench".to_owned(), reason: None, what });
     let (told, report) = futures::future::join(told, worker.run()).await;
     told??;
     report?;

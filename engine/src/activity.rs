@@ -32,7 +32,7 @@ pub enum Effect {
 
 impl Effect {
     /// Whether an attempt with an unknown end must be probed before anything else.
-    pub const fn needs_probe(self) -> bool {
+    pub const fn needs_outcome_check(self) -> bool {
         matches!(self, Self::Once | Self::Irreversible)
     }
 
@@ -158,7 +158,7 @@ impl<T, E: fmt::Display> OrFail<T> for Result<T, E> {
 
 /// What a look at the world says of an attempt in doubt.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Probe<T> {
+pub enum OutcomeCheck<T> {
     /// It took effect; this is its result. The evidence says what was seen.
     Happened {
         /// The result that the lost attempt would have returned.
@@ -201,11 +201,24 @@ pub trait Activity: Serialize + DeserializeOwned + Clone + Send + Sync + 'static
 
     /// Finds out whether an attempt in doubt took effect; required in substance for `Once` and `Irreversible`.
     ///
-    /// Answer [`Probe::DidNotHappen`] only if it can't happen any more: a request that timed out may still be on its way. Give the call
+    /// Answer [`OutcomeCheck::DidNotHappen`] only if it can't happen any more: a request that timed out may still be on its way. Give the call
     /// enough [time to settle](crate::context::ActivityCall::settle), or return a transient error to be asked again.
-    fn probe(&self, cx: ActivityContext<Self::World>) -> impl Future<Output = Result<Probe<Self::Output>, ActivityError>> + Send {
+    fn check_outcome(
+        &self,
+        cx: ActivityContext<Self::World>,
+    ) -> impl Future<Output = Result<OutcomeCheck<Self::Output>, ActivityError>> + Send {
+        #[expect(deprecated, reason = "activities that implement the former name must still be checked")]
+        self.probe(cx)
+    }
+
+    /// The former name of [`check_outcome`](Self::check_outcome), which calls it by default.
+    #[deprecated(note = "renamed to `check_outcome`")]
+    fn probe(
+        &self,
+        cx: ActivityContext<Self::World>,
+    ) -> impl Future<Output = Result<OutcomeCheck<Self::Output>, ActivityError>> + Send {
         let _ = cx;
-        async { Ok(Probe::CannotTell("this activity can't check its outcome".to_owned())) }
+        async { Ok(OutcomeCheck::CannotTell("this activity can't check its outcome".to_owned())) }
     }
 
     /// The result if a person says that it is done, or that it may be left out; `None` where only the world can tell.

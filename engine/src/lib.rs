@@ -11,18 +11,19 @@ mod codec;
 pub mod context;
 pub mod control;
 mod def;
+mod deprecated;
+pub mod dry_run;
 mod embed;
 mod event;
-pub mod foresee;
 mod ids;
 pub mod journal;
 mod json;
-pub mod mirror;
 mod origin;
 mod oversize;
 mod program;
 pub mod remote;
 mod replay;
+pub mod replica;
 mod retry;
 pub mod secrets;
 mod signature;
@@ -33,17 +34,17 @@ mod worker;
 mod workflow;
 mod workflow_error;
 
-pub use activity::{Activity, ActivityContext, ActivityError, Attempt, Effect, FailureKind, OrFail, Probe};
+pub use activity::{Activity, ActivityContext, ActivityError, Attempt, Effect, FailureKind, OrFail, OutcomeCheck};
 pub use context::{Approval, Either, Gate, WorkflowContext};
 pub use def::{StepDef, WorkflowDef};
 pub use embed::{Client, Engine, EngineBuilder, EngineError, Filter, RunError, RunHandle, RunSummary, Schedule, Start};
-pub use event::{Event, NewEvent, ParkReason, ProbeVerdict, Record};
+pub use event::{Event, NewEvent, OutcomeVerdict, ParkReason, Record};
 pub use ids::{ActivityName, CommandId, RunId};
 pub use json::{Difference, Json};
-pub use replay::{Mismatch, Scrutiny, Step, replay, replay_with};
+pub use replay::{DeterminismCheck, Mismatch, Step, replay, replay_with};
 pub use retry::RetryPolicy;
 pub use signature::signed_by;
-pub use state::{HeldChange, OpenActivity, OpenCommand, OpenRun, Pause, Phase, RunEnd};
+pub use state::{OpenActivity, OpenCommand, OpenRun, Pause, PendingRevert, Phase, RunEnd};
 pub use time::{Clock, SystemClock, Timestamp, TokioClock};
 pub use view::RunStatus;
 pub use worker::{
@@ -52,3 +53,10 @@ pub use worker::{
 };
 pub use workflow::{Registry, RegistryError};
 pub use workflow_error::{WorkflowError, WorkflowResult};
+
+// Former names: see `deprecated.rs`.
+#[doc(hidden)]
+pub use self::{DeterminismCheck as Scrutiny, OutcomeCheck as Probe, OutcomeVerdict as ProbeVerdict};
+#[doc(hidden)]
+#[expect(deprecated, reason = "keeps the former paths")]
+pub use deprecated::{HeldChange, foresee, mirror};

@@ -16,7 +16,7 @@ use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::broadcast::error::RecvError;
 
-use crate::control::{Refusal, Request, What};
+use crate::control::{Action, Refusal, Request};
 use crate::embed;
 use crate::event::{Event, Record};
 use crate::ids::RunId;
@@ -32,17 +32,17 @@ const PATH_LIMIT: usize = 100;
 /// What is asked of a worker.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Ask {
+enum WireRequest {
     Tell(Box<Request>),
     Progress,
     Watch,
-    Call(Box<embed::Call>),
+    Call(Box<embed::ClientCall>),
 }
 
 /// What a worker answers.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Answer {
+enum WireResponse {
     Told,
     Refused(Refusal),
     /// The worker drives runs of this cluster, the request is for another.
@@ -51,8 +51,8 @@ enum Answer {
     },
     Progress(Vec<Progress>),
     Watching,
-    Called(embed::Answer),
-    News(News),
+    Called(embed::CallResult),
+    News(WireEvent),
     /// The question can't be read: another version asked it.
     Unreadable(String),
 }
@@ -60,7 +60,7 @@ enum Answer {
 /// News of a worker, as it travels.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum News {
+enum WireEvent {
     Recorded { run: RunId, seq: u64, at: Timestamp, event: Box<Event> },
     Progress(Progress),
     Status { run: RunId, text: String },
@@ -69,12 +69,16 @@ enum News {
 
 /// What a watcher is told.
 #[derive(Clone, Debug)]
-pub enum Heard {
+pub enum WorkerEvent {
     /// Something happened.
     Update(Update),
     /// So many updates were lost; the journal has what matters.
     Missed(u64),
 }
+
+// Former names: see `deprecated.rs`.
+#[doc(hidden)]
+pub use self::WorkerEvent as Heard;
 
 /// Why a worker could not be told something.
 #[derive(Debug, thiserror::Error)]
@@ -145,29 +149,29 @@ fn reachable(dir: &Path) -> io::Result<(PathBuf, Option<std::fs::File>)> {
 }
 
 async fn answer_all(stream: UnixStream, handle: WorkerHandle, cluster: Arc<Option<String>>) {
-    let mut wire = Wire::new(stream);
+    let mut wire = JsonLines::new(stream);
     // A connection that breaks is the client's loss; what it told is on record or was never acknowledged.
     while let Ok(Some(line)) = wire.line().await {
         let sent = match serde_json::from_str(&line) {
-            Ok(Ask::Tell(request)) => {
-                let answer = obey(&handle, cluster.as_deref(), *request).await;
+            Ok(WireRequest::Tell(request)) => {
+                let answer = handle_request(&handle, cluster.as_deref(), *request).await;
                 wire.send(&answer).await
             }
-            Ok(Ask::Progress) => {
+            Ok(WireRequest::Progress) => {
                 let progress = handle.progress().await.unwrap_or_default();
-                wire.send(&Answer::Progress(progress)).await
+                wire.send(&WireResponse::Progress(progress)).await
             }
-            Ok(Ask::Call(call)) => {
+            Ok(WireRequest::Call(call)) => {
                 let called = tokio::select! {
                     called = handle.call(*call) => called.ok(),
                     // The client has stopped waiting.
                     _ = wire.line() => None,
                 };
                 let Some(called) = called else { return };
-                wire.send(&Answer::Called(called)).await
+                wire.send(&WireResponse::Called(called)).await
             }
-            Ok(Ask::Watch) => return send_news(wire, &handle).await,
-            Err(e) => wire.send(&Answer::Unreadable(e.to_string())).await,
+            Ok(WireRequest::Watch) => return send_events(wire, &handle).await,
+            Err(e) => wire.send(&WireResponse::Unreadable(e.to_string())).await,
         };
         if sent.is_err() {
             return;
@@ -175,36 +179,36 @@ async fn answer_all(stream: UnixStream, handle: WorkerHandle, cluster: Arc<Optio
     }
 }
 
-async fn obey(handle: &WorkerHandle, cluster: Option<&str>, request: Request) -> Answer {
-    if let (What::Start { cluster: Some(asked), .. }, Some(ours)) = (&request.what, cluster)
+async fn handle_request(handle: &WorkerHandle, cluster: Option<&str>, request: Request) -> WireResponse {
+    if let (Action::Start { cluster: Some(asked), .. }, Some(ours)) = (&request.what, cluster)
         && asked != ours
     {
-        return Answer::OtherCluster { worker: ours.to_owned() };
+        return WireResponse::OtherCluster { worker: ours.to_owned() };
     }
     let run = request.run;
-    match handle.tell(request).await {
-        Ok(Ok(())) => Answer::Told,
-        Ok(Err(refusal)) => Answer::Refused(refusal),
-        Err(_) => Answer::Refused(Refusal::NoSuchRun { run }),
+    match handle.send(request).await {
+        Ok(Ok(())) => WireResponse::Told,
+        Ok(Err(refusal)) => WireResponse::Refused(refusal),
+        Err(_) => WireResponse::Refused(Refusal::NoSuchRun { run }),
     }
 }
 
-async fn send_news(mut wire: Wire, handle: &WorkerHandle) {
+async fn send_events(mut wire: JsonLines, handle: &WorkerHandle) {
     let mut updates = handle.watch();
-    if wire.send(&Answer::Watching).await.is_err() {
+    if wire.send(&WireResponse::Watching).await.is_err() {
         return;
     }
     loop {
-        let news = match updates.recv().await {
+        let wire_event = match updates.recv().await {
             Ok(Update::Recorded(record)) => {
-                News::Recorded { run: record.run, seq: record.seq, at: record.at, event: Box::new(record.event.clone()) }
+                WireEvent::Recorded { run: record.run, seq: record.seq, at: record.at, event: Box::new(record.event.clone()) }
             }
-            Ok(Update::Progress(progress)) => News::Progress(progress),
-            Ok(Update::Status { run, text }) => News::Status { run, text },
-            Err(RecvError::Lagged(missed)) => News::Missed(missed),
+            Ok(Update::Progress(progress)) => WireEvent::Progress(progress),
+            Ok(Update::Status { run, text }) => WireEvent::Status { run, text },
+            Err(RecvError::Lagged(missed)) => WireEvent::Missed(missed),
             Err(RecvError::Closed) => return,
         };
-        if wire.send(&Answer::News(news)).await.is_err() {
+        if wire.send(&WireResponse::News(wire_event)).await.is_err() {
             return;
         }
     }
@@ -212,7 +216,7 @@ async fn send_news(mut wire: Wire, handle: &WorkerHandle) {
 
 /// A connection to the worker that holds a journal.
 pub struct Remote {
-    wire: Wire,
+    wire: JsonLines,
 }
 
 impl Remote {
@@ -227,7 +231,7 @@ impl Remote {
             Err(e) => return Err(e.into()),
         };
         match UnixStream::connect(path).await {
-            Ok(stream) => Ok(Self { wire: Wire::new(stream) }),
+            Ok(stream) => Ok(Self { wire: JsonLines::new(stream) }),
             Err(e) if matches!(e.kind(), io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused) => {
                 Err(RemoteError::NoWorker)
             }
@@ -236,39 +240,39 @@ impl Remote {
     }
 
     /// Tells something to a run; returns once it is on disk.
-    pub async fn tell(&mut self, request: Request) -> Result<Result<(), Refusal>, RemoteError> {
-        self.wire.send(&Ask::Tell(Box::new(request))).await?;
+    pub async fn send(&mut self, request: Request) -> Result<Result<(), Refusal>, RemoteError> {
+        self.wire.send(&WireRequest::Tell(Box::new(request))).await?;
         let answer = self.answer().await?;
-        if let Answer::Refused(refusal) = answer {
+        if let WireResponse::Refused(refusal) = answer {
             return Ok(Err(refusal));
         }
-        if let Answer::OtherCluster { worker } = answer {
+        if let WireResponse::OtherCluster { worker } = answer {
             return Err(RemoteError::OtherCluster { worker });
         }
-        if matches!(answer, Answer::Told) { Ok(Ok(())) } else { Err(unexpected(&answer)) }
+        if matches!(answer, WireResponse::Told) { Ok(Ok(())) } else { Err(unexpected(&answer)) }
     }
 
-    pub(crate) async fn call(&mut self, call: embed::Call) -> Result<embed::Answer, RemoteError> {
-        self.wire.send(&Ask::Call(Box::new(call))).await?;
+    pub(crate) async fn call(&mut self, call: embed::ClientCall) -> Result<embed::CallResult, RemoteError> {
+        self.wire.send(&WireRequest::Call(Box::new(call))).await?;
         let answer = self.answer().await?;
-        if let Answer::Called(called) = answer { Ok(called) } else { Err(unexpected(&answer)) }
+        if let WireResponse::Called(called) = answer { Ok(called) } else { Err(unexpected(&answer)) }
     }
 
     /// What the attempts in flight last said.
     pub async fn progress(&mut self) -> Result<Vec<Progress>, RemoteError> {
-        self.wire.send(&Ask::Progress).await?;
+        self.wire.send(&WireRequest::Progress).await?;
         let answer = self.answer().await?;
-        if let Answer::Progress(progress) = answer { Ok(progress) } else { Err(unexpected(&answer)) }
+        if let WireResponse::Progress(progress) = answer { Ok(progress) } else { Err(unexpected(&answer)) }
     }
 
     /// Turns the connection into a stream of what the worker does from now on.
     pub async fn watch(mut self) -> Result<Watch, RemoteError> {
-        self.wire.send(&Ask::Watch).await?;
+        self.wire.send(&WireRequest::Watch).await?;
         let answer = self.answer().await?;
-        if matches!(answer, Answer::Watching) { Ok(Watch { remote: self }) } else { Err(unexpected(&answer)) }
+        if matches!(answer, WireResponse::Watching) { Ok(Watch { remote: self }) } else { Err(unexpected(&answer)) }
     }
 
-    async fn answer(&mut self) -> Result<Answer, RemoteError> {
+    async fn answer(&mut self) -> Result<WireResponse, RemoteError> {
         let line = self.wire.line().await?.ok_or(RemoteError::NoWorker)?;
         read(&line)
     }
@@ -281,17 +285,17 @@ pub struct Watch {
 
 impl Watch {
     /// The next news; `None` when the worker has stopped.
-    pub async fn next(&mut self) -> Result<Option<Heard>, RemoteError> {
+    pub async fn next(&mut self) -> Result<Option<WorkerEvent>, RemoteError> {
         let Some(line) = self.remote.wire.line().await? else { return Ok(None) };
         let answer = read(&line)?;
-        let Answer::News(news) = answer else { return Err(unexpected(&answer)) };
-        Ok(Some(match news {
-            News::Recorded { run, seq, at, event } => {
-                Heard::Update(Update::Recorded(Arc::new(Record { global: 0, run, seq, at, event: *event })))
+        let WireResponse::News(wire_event) = answer else { return Err(unexpected(&answer)) };
+        Ok(Some(match wire_event {
+            WireEvent::Recorded { run, seq, at, event } => {
+                WorkerEvent::Update(Update::Recorded(Arc::new(Record { global: 0, run, seq, at, event: *event })))
             }
-            News::Progress(progress) => Heard::Update(Update::Progress(progress)),
-            News::Status { run, text } => Heard::Update(Update::Status { run, text }),
-            News::Missed(missed) => Heard::Missed(missed),
+            WireEvent::Progress(progress) => WorkerEvent::Update(Update::Progress(progress)),
+            WireEvent::Status { run, text } => WorkerEvent::Update(Update::Status { run, text }),
+            WireEvent::Missed(missed) => WorkerEvent::Missed(missed),
         }))
     }
 }
@@ -300,20 +304,20 @@ fn read<T: DeserializeOwned>(line: &str) -> Result<T, RemoteError> {
     serde_json::from_str(line).map_err(|e| RemoteError::Protocol(e.to_string()))
 }
 
-fn unexpected(answer: &Answer) -> RemoteError {
-    if let Answer::Unreadable(why) = answer {
+fn unexpected(answer: &WireResponse) -> RemoteError {
+    if let WireResponse::Unreadable(why) = answer {
         return RemoteError::Protocol(why.clone());
     }
     RemoteError::Protocol(format!("unexpected answer {answer:?}"))
 }
 
 /// One JSON value a line, both ways.
-struct Wire {
+struct JsonLines {
     lines: Lines<BufReader<OwnedReadHalf>>,
     writer: OwnedWriteHalf,
 }
 
-impl Wire {
+impl JsonLines {
     fn new(stream: UnixStream) -> Self {
         let (reader, writer) = stream.into_split();
         Self { lines: BufReader::new(reader).lines(), writer }

@@ -66,7 +66,7 @@ impl RetryPolicy {
             ..Default::default()
         };
         let mut delay = self.initial;
-        for _ in 0..failures.clamp(1, LONGEST_RAMP) {
+        for _ in 0..failures.clamp(1, MAX_RAMP) {
             delay = calculator.next_backoff().unwrap_or(self.longest);
         }
         delay.min(self.longest)
@@ -74,7 +74,7 @@ impl RetryPolicy {
 }
 
 /// Every sensible schedule has reached its longest delay by then.
-const LONGEST_RAMP: u32 = 64;
+const MAX_RAMP: u32 = 64;
 
 /// A clock that stands still: the elapsed time plays no part, attempts are counted instead.
 #[derive(Clone, Debug)]

@@ -79,7 +79,7 @@ pub trait Clock: Send + Sync + 'static {
 pub struct SystemClock;
 
 /// The longest stretch slept without a look at the wall clock: tokio's timers stand still while a laptop sleeps.
-const LONGEST_NAP: Duration = Duration::from_secs(15);
+const MAX_SLEEP: Duration = Duration::from_secs(15);
 
 impl Clock for SystemClock {
     fn now(&self) -> Timestamp {
@@ -93,7 +93,7 @@ impl Clock for SystemClock {
                 if left.is_zero() {
                     return;
                 }
-                tokio::time::sleep(left.min(LONGEST_NAP)).await;
+                tokio::time::sleep(left.min(MAX_SLEEP)).await;
             }
         })
     }

@@ -6,10 +6,11 @@ use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use futures::FutureExt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::activity::{Activity, ActivityContext, ActivityError, Effect, Probe};
+use crate::activity::{Activity, ActivityContext, ActivityError, Effect, OutcomeCheck};
 use crate::context::WorkflowContext;
 use crate::def::{StepDef, WorkflowDef};
 use crate::json::Json;
@@ -30,7 +31,7 @@ pub(crate) struct WorkflowEntry {
 
 /// A pinned attempt's future with its recorded result.
 pub(crate) type AttemptFuture = Pin<Box<dyn Future<Output = Result<Json, ActivityError>> + Send>>;
-pub(crate) type ProbeFuture = Pin<Box<dyn Future<Output = Result<Probe<Json>, ActivityError>> + Send>>;
+pub(crate) type OutcomeCheckFuture = Pin<Box<dyn Future<Output = Result<OutcomeCheck<Json>, ActivityError>> + Send>>;
 
 /// What the worker hands to an attempt besides its world.
 #[derive(Clone)]
@@ -49,13 +50,13 @@ impl AttemptSetting {
 
 type RunFn = Arc<dyn Fn(&Json, AttemptSetting) -> Result<AttemptFuture, serde_json::Error> + Send + Sync>;
 type RequestsFn = Arc<dyn Fn(&Json) -> Vec<String> + Send + Sync>;
-type ProbeFn = Arc<dyn Fn(&Json, AttemptSetting) -> Result<ProbeFuture, serde_json::Error> + Send + Sync>;
+type OutcomeCheckFn = Arc<dyn Fn(&Json, AttemptSetting) -> Result<OutcomeCheckFuture, serde_json::Error> + Send + Sync>;
 
 /// An activity as a binary knows it.
 #[derive(Clone)]
 pub(crate) struct ActivityEntry {
     pub(crate) run: RunFn,
-    pub(crate) probe: ProbeFn,
+    pub(crate) outcome_check: OutcomeCheckFn,
     requests: RequestsFn,
     assumed: fn(&Json) -> Result<Option<Json>, serde_json::Error>,
     check_output: fn(&Json) -> Result<Json, serde_json::Error>,
@@ -138,13 +139,17 @@ impl Registry {
             let attempt = function(context(&world, setting), input.to()?);
             Ok(async move { record_result(&attempt.await?) }.boxed())
         });
-        let probe: ProbeFn = Arc::new(|_, _| {
-            Ok(async { Ok(Probe::CannotTell("it has no probe; add one with Registry::probe, then unpark the run".to_owned())) }
-                .boxed())
+        let outcome_check: OutcomeCheckFn = Arc::new(|_, _| {
+            Ok(async {
+                Ok(OutcomeCheck::CannotTell(
+                    "it has no probe; add one with Registry::outcome_check, then unpark the run".to_owned(),
+                ))
+            }
+            .boxed())
         });
         let entry = ActivityEntry {
             run,
-            probe,
+            outcome_check,
             requests: Arc::new(|_| Vec::new()),
             assumed: |_| Ok(None),
             check_output: check_output::<O>,
@@ -155,24 +160,24 @@ impl Registry {
     /// Tells a step that was added before how to find out whether an attempt in doubt took effect. Without a probe, a step of
     /// [`Effect::Once`] parks its run when in doubt. Read [never twice](crate::guide#never-twice) before you write one.
     #[must_use]
-    pub fn probe<I, O, W, F, Fut>(mut self, def: &StepDef<I, O>, world: &Arc<W>, function: F) -> Self
+    pub fn outcome_check<I, O, W, F, Fut>(mut self, def: &StepDef<I, O>, world: &Arc<W>, function: F) -> Self
     where
         I: DeserializeOwned,
         O: Serialize,
         W: Send + Sync + 'static,
         F: Fn(ActivityContext<W>, I) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Result<Probe<O>, ActivityError>> + Send + 'static,
+        Fut: Future<Output = Result<OutcomeCheck<O>, ActivityError>> + Send + 'static,
     {
         let (name, world) = (def.name(), world.clone());
         match self.activities.get_mut(name) {
             None => self.mistakes.push(format!("the probe of {name} has no step: register the step first")),
-            Some(_) if !def.effect().needs_probe() => {
+            Some(_) if !def.effect().needs_outcome_check() => {
                 self.mistakes.push(format!("step {name} is repeated without asking its probe: give it Effect::Once"));
             }
             Some(entry) => {
-                entry.probe = Arc::new(move |input, setting| {
-                    let probe = function(context(&world, setting), input.to()?);
-                    Ok(async move { record_probe(probe.await?) }.boxed())
+                entry.outcome_check = Arc::new(move |input, setting| {
+                    let outcome_check = function(context(&world, setting), input.to()?);
+                    Ok(async move { record_outcome_check(outcome_check.await?) }.boxed())
                 });
             }
         }
@@ -195,21 +200,21 @@ impl Registry {
     /// Adds an activity, which works on `world`.
     #[must_use]
     pub fn activity<A: Activity>(self, world: &Arc<A::World>) -> Self {
-        let (running, probing) = (world.clone(), world.clone());
+        let (running, checking_outcome) = (world.clone(), world.clone());
         let run: RunFn = Arc::new(move |input, setting| {
             let activity: A = input.to()?;
             let cx = context(&running, setting);
             Ok(async move { record_result(&activity.run(cx).await?) }.boxed())
         });
-        let probe: ProbeFn = Arc::new(move |input, setting| {
+        let outcome_check: OutcomeCheckFn = Arc::new(move |input, setting| {
             let activity: A = input.to()?;
-            let cx = context(&probing, setting);
-            Ok(async move { record_probe(activity.probe(cx).await?) }.boxed())
+            let cx = context(&checking_outcome, setting);
+            Ok(async move { record_outcome_check(activity.check_outcome(cx).await?) }.boxed())
         });
         let requests: RequestsFn = Arc::new(|input| input.to::<A>().map(|activity| activity.requests()).unwrap_or_default());
         self.insert(
             A::NAME.as_str(),
-            ActivityEntry { run, probe, requests, assumed: assumed::<A>, check_output: check_output::<A::Output> },
+            ActivityEntry { run, outcome_check, requests, assumed: assumed::<A>, check_output: check_output::<A::Output> },
         )
     }
 
@@ -219,11 +224,12 @@ impl Registry {
     #[must_use]
     pub fn scrubbing(mut self) -> Self {
         for entry in self.activities.values_mut() {
-            let (run, probe) = (entry.run.clone(), entry.probe.clone());
+            let (run, outcome_check) = (entry.run.clone(), entry.outcome_check.clone());
             entry.run =
                 Arc::new(move |input, setting| Ok(catching(run(input, setting.scrubbing())?).map(Scrub::scrubbed).boxed()));
-            entry.probe =
-                Arc::new(move |input, setting| Ok(catching(probe(input, setting.scrubbing())?).map(Scrub::scrubbed).boxed()));
+            entry.outcome_check = Arc::new(move |input, setting| {
+                Ok(catching(outcome_check(input, setting.scrubbing())?).map(Scrub::scrubbed).boxed())
+            });
         }
         self
     }
@@ -234,7 +240,7 @@ impl Registry {
     }
 
     /// What the result of an activity is taken to be when nobody looks: for a plan.
-    pub fn foresee(&self, activity: &str, input: &Json) -> Option<Json> {
+    pub fn assumed_result(&self, activity: &str, input: &Json) -> Option<Json> {
         self.assumed(activity, input)?.ok()?
     }
 
@@ -242,7 +248,12 @@ impl Registry {
     ///
     /// # Errors
     /// The activity's own, or that this build does not have it.
-    pub async fn look(&self, activity: &str, input: &Json, clock: Arc<dyn crate::time::Clock>) -> Result<Json, ActivityError> {
+    pub async fn run_activity(
+        &self,
+        activity: &str,
+        input: &Json,
+        clock: Arc<dyn crate::time::Clock>,
+    ) -> Result<Json, ActivityError> {
         let unknown = || ActivityError::permanent("unknown-activity", format!("this build has no activity {activity}"));
         let entry = self.activities.get(activity).ok_or_else(unknown)?;
         let attempt = crate::activity::Attempt {
@@ -321,16 +332,16 @@ fn record_result<O: Serialize>(output: &O) -> Result<Json, ActivityError> {
     Json::of(output).map_err(|e| ActivityError::unknown("unrecordable", format!("the result can't be recorded: {e}")))
 }
 
-fn record_probe<O: Serialize>(probe: Probe<O>) -> Result<Probe<Json>, ActivityError> {
-    Ok(match probe {
-        Probe::Happened { output, evidence } => Probe::Happened { output: record_result(&output)?, evidence },
-        Probe::DidNotHappen(seen) => Probe::DidNotHappen(seen),
-        Probe::CannotTell(seen) => Probe::CannotTell(seen),
+fn record_outcome_check<O: Serialize>(outcome_check: OutcomeCheck<O>) -> Result<OutcomeCheck<Json>, ActivityError> {
+    Ok(match outcome_check {
+        OutcomeCheck::Happened { output, evidence } => OutcomeCheck::Happened { output: record_result(&output)?, evidence },
+        OutcomeCheck::DidNotHappen(seen) => OutcomeCheck::DidNotHappen(seen),
+        OutcomeCheck::CannotTell(seen) => OutcomeCheck::CannotTell(seen),
     })
 }
 
 /// The facts of an activity that a workflow asks for.
-pub(crate) struct AskedActivity {
+pub(crate) struct RequestedActivity {
     pub(crate) name: &'static str,
     pub(crate) class: Effect,
     pub(crate) input: Json,

@@ -1,6 +1,6 @@
 //! The result and error types of a workflow.
 
-use crate::activity::{Activity, ActivityError};
+use crate::activity::ActivityError;
 
 /// What a workflow returns.
 pub type WorkflowResult<T> = Result<T, WorkflowError>;

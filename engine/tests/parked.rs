@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use windlass_engine::control::{Request, What};
+use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{
     Json, Registry, RunId, Timestamp, TokioClock, Until, Worker, WorkerOptions, WorkflowContext, WorkflowResult,
@@ -29,7 +29,7 @@ async fn a_run_that_waits_stays_small() {
     let driven = tokio::spawn(worker.run());
     let before = resident_kib();
     for number in 0..RUNS {
-        handle.tell(start(number)).await.unwrap().unwrap();
+        handle.send(start(number)).await.unwrap().unwrap();
     }
     let each = resident_kib().saturating_sub(before) / u64::from(RUNS);
     assert!(each < LIMIT_KIB, "{each} KiB a run");
@@ -40,7 +40,7 @@ async fn a_run_that_waits_stays_small() {
 fn start(number: u32) -> Request {
     let mut entropy = [0; 10];
     entropy[..4].copy_from_slice(&number.to_be_bytes());
-    let what = What::Start {
+    let what = Action::Start {
         workflow: "waits".to_owned(),
         revision: 1,
         build: "test".to_owned(),

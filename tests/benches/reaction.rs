@@ -11,7 +11,7 @@ use windlass_activities::condition::Verdict;
 use windlass_activities::{Wait, wait_for};
 use windlass_cluster::views::Node;
 use windlass_cluster::{Cluster, Connection, Patch, Settings};
-use windlass_engine::control::{Request, What};
+use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::{DiskJournal, JournalOptions};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Clock, Effect, Json, Registry, RunId, SystemClock, Until, Worker,
@@ -97,7 +97,7 @@ async fn main() -> anyhow::Result<()> {
     let worker = Worker::new(Box::new(journal), registry, clock.clone(), options);
     let handle = worker.handle();
     let driven = tokio::spawn(worker.run());
-    let what = What::Start {
+    let what = Action::Start {
         workflow: "react".to_owned(),
         revision: 1,
         build: "bench".to_owned(),
@@ -106,7 +106,7 @@ async fn main() -> anyhow::Result<()> {
         approvals: Vec::new(),
         plan: None,
     };
-    handle.tell(Request { run: RunId::generate(clock.now()), by: "bench".to_owned(), reason: None, what }).await??;
+    handle.send(Request { run: RunId::generate(clock.now()), by: "bench".to_owned(), reason: None, what }).await??;
     let mut times = Vec::new();
     for round in 0..rounds {
         tokio::time::sleep(LULL).await;

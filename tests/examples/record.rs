@@ -8,7 +8,7 @@ use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 use windlass_cluster::{Cluster, Settings};
-use windlass_engine::control::{Request, What, record_offline_with};
+use windlass_engine::control::{Action, Request, record_offline_with};
 use windlass_engine::journal::{DiskJournal, Journal, JournalOptions, JournalReader};
 use windlass_engine::{
     ActivityError, AttemptHook, AttemptInfo, Before, Event, Json, NewEvent, OpenRun, ParkReason, Record, Registry,
@@ -80,7 +80,7 @@ impl<'a> Take<'a> {
     }
 
     /// Tells the run something while no worker drives it.
-    async fn tell(&self, what: What) -> anyhow::Result<()> {
+    async fn send(&self, what: Action) -> anyhow::Result<()> {
         let client = kube::Client::new(self.stage.sim.service(), "default");
         let cluster = Cluster::from_client(client, Settings::simulated(self.stage.clock().clone())).await?;
         let registry = windlass_workflows::register(Registry::new(), &Arc::new(cluster));
@@ -119,16 +119,16 @@ async fn overrides(dir: &Path) -> anyhow::Result<()> {
     let take = Take::new(dir, "eus-update", ClusterShape::default());
     take.start(&input(), &GATES, Some(("await-control-plane", 1))).await?;
     let step = take.step("await-control-plane")?;
-    take.tell(What::Pause).await?;
-    take.tell(What::Note { text: "asked the network team".to_owned() }).await?;
-    take.tell(What::SetTimeout { step: step.clone(), seconds: 6 * 3600 }).await?;
-    take.tell(What::Unpause).await?;
-    take.tell(What::Retry { step }).await?;
+    take.send(Action::Pause).await?;
+    take.send(Action::Note { text: "asked the network team".to_owned() }).await?;
+    take.send(Action::SetTimeout { step: step.clone(), seconds: 6 * 3600 }).await?;
+    take.send(Action::Unpause).await?;
+    take.send(Action::Retry { step }).await?;
     take.drive(None, Some(("await-pool", 1))).await?;
-    take.tell(What::Skip { step: take.step("await-pool")? }).await?;
+    take.send(Action::Skip { step: take.step("await-pool")? }).await?;
     take.drive(None, Some(("await-pool", 1))).await?;
     let (evidence, step) = ("oc get mcp, CHG-4711".to_owned(), take.step("await-pool")?);
-    take.tell(What::MarkDone { step, evidence, output: None }).await?;
+    take.send(Action::MarkDone { step, evidence, output: None }).await?;
     take.drive(None, None).await?;
     take.ends_with(|event| matches!(event, Event::RunCompleted { .. } | Event::RunFailed { .. }))
 }
@@ -136,7 +136,7 @@ async fn overrides(dir: &Path) -> anyhow::Result<()> {
 async fn cancelled(dir: &Path) -> anyhow::Result<()> {
     let take = Take::new(dir, "eus-update", ClusterShape::default());
     take.start(&input(), &GATES, Some(("await-control-plane", 1))).await?;
-    take.tell(What::Cancel).await?;
+    take.send(Action::Cancel).await?;
     take.drive(None, None).await?;
     take.ends_with(|event| matches!(event, Event::RunCancelled { .. }))
 }
@@ -147,7 +147,7 @@ async fn rejected(dir: &Path) -> anyhow::Result<()> {
     take.ends_with(|event| matches!(event, Event::GateOpened { .. }))?;
     let state = OpenRun::fold(&take.history()?).context("the run is on record")?;
     let gate = state.open_gates().next().context("it waits at a gate")?.to_owned();
-    take.tell(What::Reject { gate }).await?;
+    take.send(Action::Reject { gate }).await?;
     take.drive(None, None).await?;
     take.ends_with(|event| matches!(event, Event::RunFailed { .. }))
 }
@@ -202,7 +202,7 @@ async fn credentials(dir: &Path) -> anyhow::Result<()> {
             break;
         }
         for gate in gates {
-            take.tell(What::Approve { gate, in_advance: false, seen: None, plan: None }).await?;
+            take.send(Action::Approve { gate, in_advance: false, seen: None, plan: None }).await?;
         }
         take.drive(None, None).await?;
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use serde_json::{Value, json};
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::kuryr::KuryrShape;
 use windlass_sim::shape::{NetworkPlugin, Platform};
@@ -196,7 +196,7 @@ pub fn adopt_after_every_cancel(proof: &Proof, minutes: u64) {
             if stage.ending() == Ending::Completed {
                 return true;
             }
-            stage.tell(What::Cancel).expect("the journal works").expect("an open run");
+            stage.send(Action::Cancel).expect("the journal works").expect("an open run");
             stage.resume(None).await.expect("the stage works");
             stage.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
             owed_if_begun(&stage, &format!("cancelled at append {append}"));

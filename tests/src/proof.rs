@@ -185,7 +185,7 @@ async fn reject_open_gates(stage: &Stage) {
     for _ in 0..MOST_RESUMES {
         let Ending::AtGates(gates) = stage.ending() else { return };
         for gate in gates {
-            let told = stage.tell(windlass_engine::control::What::Reject { gate }).expect("the journal works");
+            let told = stage.send(windlass_engine::control::Action::Reject { gate }).expect("the journal works");
             told.expect("the gate is open");
         }
         stage.resume(None).await.expect("the stage works");

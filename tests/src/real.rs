@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use windlass_activities::ovn::{RaftStatus, Who};
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{AttemptHook, OpenCommand};
 use windlass_sim::ClusterShape;
@@ -277,7 +277,7 @@ impl Real {
         let Some(state) = self.stage.state().filter(|_| self.leaving.is_dead()) else { return Ok(()) };
         let failed = |open: &OpenCommand| matches!(open, OpenCommand::Activity(one) if one.name == DISK && one.failures > 0);
         if state.open.values().any(failed) {
-            let skip = What::Skip { step: DISK.to_owned() };
+            let skip = Action::Skip { step: DISK.to_owned() };
             // Refused if the step has ended meanwhile.
             let _ = self.stage.tell_why(skip, "the node has no power").await?;
         }

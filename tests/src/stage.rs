@@ -11,7 +11,7 @@ use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::inventory::Inventory;
 use windlass_cluster::openstack::{CloudAccess, Secret};
 use windlass_cluster::{Cluster, Settings};
-use windlass_engine::control::{Refusal, Request, What, record_offline, record_offline_with};
+use windlass_engine::control::{Action, Refusal, Request, record_offline, record_offline_with};
 use windlass_engine::journal::{Journal, MemoryJournal};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, Attempt, AttemptHook, Clock, CommandId, Event, Json, OpenRun, Progress, Record,
@@ -158,7 +158,7 @@ impl Stage {
         let told = async {
             if let Some(request) = first {
                 // A crash at the very first append leaves nobody to answer.
-                let _ = handle.tell(request).await;
+                let _ = handle.send(request).await;
             }
         };
         let mut updates = worker.handle().watch();
@@ -193,7 +193,7 @@ impl Stage {
 
     /// What creates the run, with its gates approved in advance.
     pub fn creation(&self, input: &Value, approvals: &[String]) -> anyhow::Result<Request> {
-        Ok(self.request(What::Start {
+        Ok(self.request(Action::Start {
             workflow: self.workflow.to_owned(),
             revision: windlass_workflows::CATALOGUE
                 .iter()
@@ -228,16 +228,16 @@ impl Stage {
     }
 
     /// Tells the run something while no worker drives it.
-    pub fn tell(&self, what: What) -> anyhow::Result<Result<(), Refusal>> {
+    pub fn send(&self, what: Action) -> anyhow::Result<Result<(), Refusal>> {
         Ok(record_offline(&mut self.journal.reopen(), &self.request(what), self.clock.now())?)
     }
 
-    /// As [`Stage::tell`], with a reason, and to the worker if one drives the run.
-    pub async fn tell_why(&self, what: What, reason: &str) -> anyhow::Result<Result<(), Refusal>> {
+    /// As [`Stage::send`], with a reason, and to the worker if one drives the run.
+    pub async fn tell_why(&self, what: Action, reason: &str) -> anyhow::Result<Result<(), Refusal>> {
         let request = Request { reason: Some(reason.to_owned()), ..self.request(what) };
         let worker = self.worker();
         if let Some(worker) = worker
-            && let Ok(answer) = worker.tell(request.clone()).await
+            && let Ok(answer) = worker.send(request.clone()).await
         {
             return Ok(answer);
         }
@@ -255,7 +255,7 @@ impl Stage {
         self.worker.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn request(&self, what: What) -> Request {
+    fn request(&self, what: Action) -> Request {
         Request { run: self.run, by: "tester".to_owned(), reason: None, what }
     }
 
@@ -280,7 +280,7 @@ impl Stage {
 
     /// Approves an open gate, and drives the run on.
     pub async fn approve(&self, gate: &str) -> anyhow::Result<()> {
-        self.tell(What::Approve { gate: gate.to_owned(), in_advance: false, seen: None, plan: None })??;
+        self.send(Action::Approve { gate: gate.to_owned(), in_advance: false, seen: None, plan: None })??;
         self.resume(None).await
     }
 

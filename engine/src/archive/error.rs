@@ -1,7 +1,6 @@
 //! The error of writing an export.
 
 use std::io;
-use std::io::Write;
 
 use crate::journal::JournalError;
 

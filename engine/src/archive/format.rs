@@ -82,13 +82,13 @@ pub(super) struct Trailer {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) damage: Option<String>,
     /// The last good record of the whole journal at that time.
-    pub(super) head: Head,
+    pub(super) head: JournalHead,
 }
 
 /// A record of the journal, of whichever run.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Head {
+pub(super) struct JournalHead {
     pub(super) record: u64,
     pub(super) hash: Digest,
 }

@@ -99,7 +99,7 @@ pub enum ReadError {
 ///
 /// Memory is bounded by the longest line that there may be, whatever the source gives.
 pub fn read(source: &mut dyn BufRead, each: &mut dyn FnMut(Record)) -> Result<Archive, ReadError> {
-    let mut lines = Lines { source, line: Vec::new() };
+    let mut lines = LineReader { source, line: Vec::new() };
     let foreign = |detail: &dyn fmt::Display| ReadError::Foreign(detail.to_string());
     if !lines.next(Part::Header).map_err(|e| no_header(e, foreign))? {
         return Err(foreign(&"it is empty"));
@@ -123,7 +123,7 @@ pub fn read(source: &mut dyn BufRead, each: &mut dyn FnMut(Record)) -> Result<Ar
     };
     match format {
         UNLINKED_FORMAT => read_unlinked(lines, archive, each),
-        EXPORT_FORMAT => Linked { archive, chain: Chain::default(), before: None, each }.read(lines),
+        EXPORT_FORMAT => LinkedExport { archive, chain: Chain::default(), before: None, each }.read(lines),
         found => Err(ReadError::NewerFormat { found, known: EXPORT_FORMAT }),
     }
 }
@@ -141,17 +141,17 @@ fn wrong<T>(part: Part, detail: impl Into<String>) -> Result<T, ReadError> {
 }
 
 /// The lines of a source, one at a time.
-struct Lines<'a> {
+struct LineReader<'a> {
     source: &'a mut dyn BufRead,
     line: Vec<u8>,
 }
 
-impl Lines<'_> {
+impl LineReader<'_> {
     /// Goes to the next line, which should be that part; `false` at the end.
     fn next(&mut self, part: Part) -> Result<bool, ReadError> {
         self.line.clear();
-        let most = MAX_LINE_BYTES as u64 + 1;
-        (&mut *self.source).take(most).read_until(b'\n', &mut self.line)?;
+        let max = MAX_LINE_BYTES as u64 + 1;
+        (&mut *self.source).take(max).read_until(b'\n', &mut self.line)?;
         match self.line.pop() {
             None => return Ok(false),
             Some(b'\n') => {}
@@ -171,7 +171,7 @@ impl Lines<'_> {
 
 /// How deep the arrays and objects of a JSON text are nested.
 fn depth(text: &[u8]) -> usize {
-    let (mut now, mut most, mut quoted, mut escaped) = (0_usize, 0, false, false);
+    let (mut now, mut max, mut quoted, mut escaped) = (0_usize, 0, false, false);
     for byte in text {
         match byte {
             _ if escaped => escaped = false,
@@ -179,13 +179,13 @@ fn depth(text: &[u8]) -> usize {
             b'"' => quoted = !quoted,
             b'{' | b'[' if !quoted => {
                 now += 1;
-                most = most.max(now);
+                max = max.max(now);
             }
             b'}' | b']' if !quoted => now = now.saturating_sub(1),
             _ => {}
         }
     }
-    most
+    max
 }
 
 fn parse<'a, T: Deserialize<'a>>(part: Part, line: &'a [u8]) -> Result<T, ReadError> {
@@ -208,7 +208,7 @@ fn decode(seq: u64, text: &str) -> Result<Event, ReadError> {
     })
 }
 
-fn read_unlinked(mut lines: Lines<'_>, mut archive: Archive, each: &mut dyn FnMut(Record)) -> Result<Archive, ReadError> {
+fn read_unlinked(mut lines: LineReader<'_>, mut archive: Archive, each: &mut dyn FnMut(Record)) -> Result<Archive, ReadError> {
     while lines.next(Part::Event(archive.events + 1))? {
         let seq = archive.events + 1;
         let line: UnlinkedLine<'_> = parse(Part::Event(seq), &lines.line)?;
@@ -221,7 +221,7 @@ fn read_unlinked(mut lines: Lines<'_>, mut archive: Archive, each: &mut dyn FnMu
 }
 
 /// An export whose lines are linked, as far as it was read.
-struct Linked<'a> {
+struct LinkedExport<'a> {
     archive: Archive,
     chain: Chain,
     /// The record of the event before: its global number and its hash.
@@ -229,8 +229,8 @@ struct Linked<'a> {
     each: &'a mut dyn FnMut(Record),
 }
 
-impl Linked<'_> {
-    fn read(mut self, mut lines: Lines<'_>) -> Result<Archive, ReadError> {
+impl LinkedExport<'_> {
+    fn read(mut self, mut lines: LineReader<'_>) -> Result<Archive, ReadError> {
         let claimed = format::take_link(&mut lines.line);
         let header: Header = parse(Part::Header, &lines.line)?;
         self.follow(Part::Header, &lines.line, claimed)?;

@@ -47,7 +47,7 @@ impl Redactor {
     /// Takes note of the secrets in an event, so that they are found in others.
     pub(super) fn learn(&mut self, payload: &[u8]) {
         if let Ok(mut value) = serde_json::from_slice(payload) {
-            Walk { redactor: self, everywhere: true, paths: Vec::new() }.visit(&mut value, "", false);
+            RedactionPass { redactor: self, everywhere: true, paths: Vec::new() }.visit(&mut value, "", false);
         }
     }
 
@@ -69,7 +69,7 @@ impl Redactor {
 
     fn attempt(&mut self, payload: &[u8], everywhere: bool) -> Result<Redaction, String> {
         let mut value: Value = serde_json::from_slice(payload).map_err(|e| e.to_string())?;
-        let mut walk = Walk { redactor: self, everywhere, paths: Vec::new() };
+        let mut walk = RedactionPass { redactor: self, everywhere, paths: Vec::new() };
         walk.visit(&mut value, "", false);
         Ok(Redaction { paths: walk.paths, shown: value.to_string() })
     }
@@ -101,14 +101,14 @@ impl Redactor {
 }
 
 /// One walk over an event.
-struct Walk<'a> {
+struct RedactionPass<'a> {
     redactor: &'a mut Redactor,
     /// Also in the names of fields and in numbers.
     everywhere: bool,
     paths: Vec<String>,
 }
 
-impl Walk<'_> {
+impl RedactionPass<'_> {
     fn visit(&mut self, value: &mut Value, path: &str, secret: bool) {
         match value {
             Value::String(text) => {

@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 
 use super::error::ExportError;
-use super::format::{self, Chain, Digest, EXPORT_FORMAT, EventLine, Head, Header, KIND, Trailer};
+use super::format::{self, Chain, Digest, EXPORT_FORMAT, EventLine, Header, JournalHead, KIND, Trailer};
 use super::redact::Redactor;
 use crate::ids::RunId;
 use crate::journal::{FrameHeader, JournalError, JournalReader, Scanner};
@@ -44,7 +44,7 @@ pub struct Exported {
 /// earlier one.
 pub fn export(reader: &JournalReader, export: Export<'_>, out: &mut dyn Write) -> Result<Exported, ExportError> {
     let Export { run, build, journal, key, sign, mut redactor } = export;
-    let mut lines = Lines { out, chain: Chain::default(), line: Vec::new() };
+    let mut lines = LineWriter { out, chain: Chain::default(), line: Vec::new() };
     let header = Header { windlass: KIND.to_owned(), format: EXPORT_FORMAT, build: build.to_owned(), run, journal, key };
     lines.put(0, &header)?;
     // Beside a running worker there may be more the second time.
@@ -72,17 +72,17 @@ pub fn export(reader: &JournalReader, export: Export<'_>, out: &mut dyn Write) -
     Ok(exported)
 }
 
-type Visit<'a> = &'a mut dyn FnMut(&Seen, &[u8]) -> Result<(), ExportError>;
+type Visit<'a> = &'a mut dyn FnMut(&ScannedRecord, &[u8]) -> Result<(), ExportError>;
 
 /// A record of the run.
-struct Seen {
+struct ScannedRecord {
     seq: u64,
     header: FrameHeader,
     hash: Digest,
 }
 
 /// Visits the records of a run with their payloads, up to the end or to damage; tells where the journal ends.
-fn walk(reader: &JournalReader, run: RunId, visit: Visit<'_>) -> Result<(Head, Option<JournalError>), ExportError> {
+fn walk(reader: &JournalReader, run: RunId, visit: Visit<'_>) -> Result<(JournalHead, Option<JournalError>), ExportError> {
     let mut scan: Scanner = reader.scan().checking_chain();
     let mut record = 0;
     let damage = loop {
@@ -96,15 +96,20 @@ fn walk(reader: &JournalReader, run: RunId, visit: Visit<'_>) -> Result<(Head, O
         record = header.global;
         if header.run == run {
             let hash = Digest(scan.chain_head().unwrap_or_default());
-            visit(&Seen { seq: header.seq, header: *header, hash }, scan.payload())?;
+            visit(&ScannedRecord { seq: header.seq, header: *header, hash }, scan.payload())?;
         }
     };
-    Ok((Head { record, hash: Digest(scan.chain_head().unwrap_or_default()) }, damage))
+    Ok((JournalHead { record, hash: Digest(scan.chain_head().unwrap_or_default()) }, damage))
 }
 
 /// Writes an event; says whether something in it was replaced.
-fn put_event(lines: &mut Lines<'_>, seen: &Seen, payload: &[u8], redactor: Option<&mut Redactor>) -> Result<bool, ExportError> {
-    let Seen { seq, header, hash } = seen;
+fn put_event(
+    lines: &mut LineWriter<'_>,
+    seen: &ScannedRecord,
+    payload: &[u8],
+    redactor: Option<&mut Redactor>,
+) -> Result<bool, ExportError> {
+    let ScannedRecord { seq, header, hash } = seen;
     let unwritable = |detail: String| ExportError::Unwritable { seq: *seq, detail };
     let unredactable = |detail: String| ExportError::Unredactable { seq: *seq, detail };
     let redaction = redactor.map(|redactor| redactor.apply(payload)).transpose().map_err(unredactable)?.flatten();
@@ -133,13 +138,13 @@ fn put_event(lines: &mut Lines<'_>, seen: &Seen, payload: &[u8], redactor: Optio
 }
 
 /// Writes lines, each linked to those before it.
-struct Lines<'a> {
+struct LineWriter<'a> {
     out: &'a mut dyn Write,
     chain: Chain,
     line: Vec<u8>,
 }
 
-impl Lines<'_> {
+impl LineWriter<'_> {
     fn put<T: Serialize>(&mut self, seq: u64, value: &T) -> Result<(), ExportError> {
         self.begin(seq, value)?;
         self.end()

@@ -10,31 +10,31 @@ use std::task::{Context, Poll};
 use serde::de::DeserializeOwned;
 
 use crate::ids::CommandId;
-use crate::replay::{CommandKind, Outcome, Shared};
+use crate::replay::{CommandKind, CommandOutcome, SharedReplayState};
 use crate::time::Timestamp;
 use crate::workflow_error::{WorkflowError, WorkflowResult};
 
 /// A command from its asking to its answer; dropped before that, it is given up.
-pub(super) struct Call {
-    shared: Arc<Shared>,
+pub(super) struct PendingCommand {
+    shared: Arc<SharedReplayState>,
     site: &'static Location<'static>,
     pub(super) id: Option<CommandId>,
     done: bool,
 }
 
-impl Call {
-    pub(super) fn new(shared: Arc<Shared>, site: &'static Location<'static>) -> Self {
+impl PendingCommand {
+    pub(super) fn new(shared: Arc<SharedReplayState>, site: &'static Location<'static>) -> Self {
         Self { shared, site, id: None, done: false }
     }
 
-    pub(super) fn poll(&mut self, ask: impl FnOnce() -> CommandKind) -> Poll<Outcome> {
+    pub(super) fn poll(&mut self, command: impl FnOnce() -> CommandKind) -> Poll<CommandOutcome> {
         if self.done {
             return Poll::Pending;
         }
         let mut inner = self.shared.lock();
         let id = match self.id {
             Some(id) => id,
-            None => match inner.ask(ask(), self.site) {
+            None => match inner.issue(command(), self.site) {
                 Ok(id) => *self.id.insert(id),
                 Err(outcome) => {
                     self.done = true;
@@ -58,7 +58,7 @@ impl Call {
     }
 }
 
-impl Drop for Call {
+impl Drop for PendingCommand {
     fn drop(&mut self) {
         if let (Some(id), false) = (self.id, self.done) {
             self.shared.lock().give_up(id, self.site);
@@ -69,15 +69,15 @@ impl Drop for Call {
 /// A durable timer.
 #[must_use = "a timer starts only when it is awaited"]
 pub struct TimerCall {
-    call: Call,
+    call: PendingCommand,
     due_at: Timestamp,
     why: Option<String>,
     is_deadline: bool,
 }
 
 impl TimerCall {
-    pub(super) fn new(shared: Arc<Shared>, due_at: Timestamp, site: &'static Location<'static>) -> Self {
-        Self { call: Call::new(shared, site), due_at, why: None, is_deadline: false }
+    pub(super) fn new(shared: Arc<SharedReplayState>, due_at: Timestamp, site: &'static Location<'static>) -> Self {
+        Self { call: PendingCommand::new(shared, site), due_at, why: None, is_deadline: false }
     }
 
     /// Makes it the limit of something else, which gets a cancellation in its place.
@@ -100,7 +100,7 @@ impl Future for TimerCall {
     fn poll(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
         let (due_at, why, is_deadline) = (self.due_at, self.why.clone(), self.is_deadline);
         self.call.poll(|| CommandKind::Timer { due_at, why, is_deadline }).map(|outcome| match outcome {
-            Outcome::Fired => Ok(()),
+            CommandOutcome::Fired => Ok(()),
             _ => Err(WorkflowError::Cancelled),
         })
     }
@@ -109,14 +109,14 @@ impl Future for TimerCall {
 /// A signal that is waited for.
 #[must_use = "a signal is waited for only when it is awaited"]
 pub struct SignalCall<T> {
-    call: Call,
+    call: PendingCommand,
     name: String,
     payload: PhantomData<fn() -> T>,
 }
 
 impl<T> SignalCall<T> {
-    pub(super) fn new(shared: Arc<Shared>, name: String, site: &'static Location<'static>) -> Self {
-        Self { call: Call::new(shared, site), name, payload: PhantomData }
+    pub(super) fn new(shared: Arc<SharedReplayState>, name: String, site: &'static Location<'static>) -> Self {
+        Self { call: PendingCommand::new(shared, site), name, payload: PhantomData }
     }
 }
 
@@ -127,7 +127,7 @@ impl<T: DeserializeOwned> Future for SignalCall<T> {
         let name = self.name.clone();
         match self.call.poll(|| CommandKind::Signal { name }) {
             Poll::Pending => Poll::Pending,
-            Poll::Ready(Outcome::Signal(payload)) => match payload.to() {
+            Poll::Ready(CommandOutcome::Signal(payload)) => match payload.to() {
                 Ok(payload) => Poll::Ready(Ok(payload)),
                 Err(e) => Poll::Ready(Err(WorkflowError::Failed(format!("signal {} can't be read: {e}", self.name)))),
             },
@@ -164,13 +164,13 @@ pub struct Approval {
 /// A gate that is waited at.
 #[must_use = "a gate opens only when it is awaited"]
 pub struct GateCall {
-    call: Call,
+    call: PendingCommand,
     gate: Gate,
 }
 
 impl GateCall {
-    pub(super) fn new(shared: Arc<Shared>, gate: Gate, site: &'static Location<'static>) -> Self {
-        Self { call: Call::new(shared, site), gate }
+    pub(super) fn new(shared: Arc<SharedReplayState>, gate: Gate, site: &'static Location<'static>) -> Self {
+        Self { call: PendingCommand::new(shared, site), gate }
     }
 }
 
@@ -181,8 +181,8 @@ impl Future for GateCall {
     fn poll(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
         let gate = self.gate.clone();
         self.call.poll(|| CommandKind::Gate { name: gate.name.clone(), text: gate.text.clone() }).map(|outcome| match outcome {
-            Outcome::Approved { by, reason } => Ok(Approval { gate: gate.name.clone(), by, reason }),
-            Outcome::Rejected { by, reason } => Err(WorkflowError::Rejected { gate: gate.name.clone(), by, reason }),
+            CommandOutcome::Approved { by, reason } => Ok(Approval { gate: gate.name.clone(), by, reason }),
+            CommandOutcome::Rejected { by, reason } => Err(WorkflowError::Rejected { gate: gate.name.clone(), by, reason }),
             _ => Err(WorkflowError::Cancelled),
         })
     }

@@ -7,17 +7,17 @@ use std::task::{Context, Poll};
 /// Waits for all parts.
 #[must_use = "futures run only when they are awaited"]
 pub struct All<F: Future> {
-    parts: Vec<Part<F>>,
+    parts: Vec<JoinSlot<F>>,
 }
 
-enum Part<F: Future> {
+enum JoinSlot<F: Future> {
     Waiting(Pin<Box<F>>),
     Done(Option<F::Output>),
 }
 
 impl<F: Future> All<F> {
     pub(super) fn new(futures: impl IntoIterator<Item = F>) -> Self {
-        Self { parts: futures.into_iter().map(|future| Part::Waiting(Box::pin(future))).collect() }
+        Self { parts: futures.into_iter().map(|future| JoinSlot::Waiting(Box::pin(future))).collect() }
     }
 }
 
@@ -29,9 +29,9 @@ impl<F: Future> Future for All<F> {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let mut waiting = false;
         for part in &mut self.parts {
-            if let Part::Waiting(future) = part {
+            if let JoinSlot::Waiting(future) = part {
                 match future.as_mut().poll(cx) {
-                    Poll::Ready(output) => *part = Part::Done(Some(output)),
+                    Poll::Ready(output) => *part = JoinSlot::Done(Some(output)),
                     Poll::Pending => waiting = true,
                 }
             }
@@ -39,9 +39,9 @@ impl<F: Future> Future for All<F> {
         if waiting {
             return Poll::Pending;
         }
-        let take = |part: &mut Part<F>| match part {
-            Part::Done(output) => output.take(),
-            Part::Waiting(_) => None,
+        let take = |part: &mut JoinSlot<F>| match part {
+            JoinSlot::Done(output) => output.take(),
+            JoinSlot::Waiting(_) => None,
         };
         Poll::Ready(self.parts.iter_mut().filter_map(take).collect())
     }
@@ -59,10 +59,10 @@ pub enum Either<A, B> {
 /// Waits for the first of two; the other is dropped, which gives it up.
 #[must_use = "futures run only when they are awaited"]
 pub struct Race<A, B> {
-    parts: Option<Runners<A, B>>,
+    parts: Option<RacePair<A, B>>,
 }
 
-type Runners<A, B> = (Pin<Box<A>>, Pin<Box<B>>);
+type RacePair<A, B> = (Pin<Box<A>>, Pin<Box<B>>);
 
 impl<A, B> Race<A, B> {
     pub(super) fn new(first: A, second: B) -> Self {

@@ -26,10 +26,10 @@ use crate::def::{StepDef, WorkflowDef};
 use crate::ids::{CommandId, RunId};
 use crate::json::Json;
 use crate::origin::{CHILD, Child};
-use crate::replay::{CommandKind, Shared};
+use crate::replay::{CommandKind, SharedReplayState};
 use crate::time::Timestamp;
 use crate::workflow_error::{WorkflowError, WorkflowResult};
-use calls::Call;
+use calls::PendingCommand;
 use steps::Invocation;
 
 /// The workflow's side of the engine. Cheap to clone; all clones are the same run.
@@ -37,14 +37,14 @@ use steps::Invocation;
 /// A workflow may await only what comes from here, and async functions that do the same.
 #[derive(Clone)]
 pub struct WorkflowContext {
-    shared: Arc<Shared>,
+    shared: Arc<SharedReplayState>,
     activity_check: Option<ActivityCheck>,
 }
 
 type ActivityCheck = Arc<dyn Fn(&str) -> Result<(), String> + Send + Sync + RefUnwindSafe>;
 
 impl WorkflowContext {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+    pub(crate) fn new(shared: Arc<SharedReplayState>) -> Self {
         Self { shared, activity_check: None }
     }
 
@@ -94,7 +94,7 @@ impl WorkflowContext {
 
     #[track_caller]
     fn invoke(&self, name: &'static str, class: Effect) -> Invocation {
-        Invocation::new(Call::new(self.shared.clone(), Location::caller()), name, class)
+        Invocation::new(PendingCommand::new(self.shared.clone(), Location::caller()), name, class)
     }
 
     /// Ends this run, and starts the newest revision of the same workflow with an empty history: for loops that never end.
@@ -226,7 +226,7 @@ impl WorkflowContext {
         self.shared.lock().status = Some(text.into());
     }
 
-    /// Records that something is about to be changed temporarily, with its value before. Until [`Self::give_back`] names
+    /// Records that something is about to be changed temporarily, with its value before. Until [`Self::mark_reverted`] names
     /// the same key it is listed as owed, whatever becomes of the run.
     #[track_caller]
     pub fn hold<T: Serialize>(&self, key: impl Into<String>, text: impl Into<String>, prior: &T) -> WorkflowResult<()> {
@@ -238,7 +238,7 @@ impl WorkflowContext {
 
     /// Records that a temporary change was given back.
     #[track_caller]
-    pub fn give_back(&self, key: impl Into<String>) {
+    pub fn mark_reverted(&self, key: impl Into<String>) {
         self.shared.lock().mark(CommandKind::GiveBack { key: key.into() }, Location::caller());
     }
 }

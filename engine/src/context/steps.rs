@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
-use super::calls::{Approval, Call};
+use super::calls::{Approval, PendingCommand};
 use crate::activity::{Activity, Effect};
 use crate::json::Json;
-use crate::replay::{CommandKind, Outcome};
+use crate::replay::{CommandKind, CommandOutcome};
 use crate::retry::RetryPolicy;
-use crate::workflow::AskedActivity;
+use crate::workflow::RequestedActivity;
 use crate::workflow_error::{WorkflowError, WorkflowResult};
 
 /// How the attempts of an activity are bounded. Not journaled: it may change between builds.
@@ -55,7 +55,7 @@ impl Default for Policy {
 
 /// What the calls of all kinds of steps share.
 pub(super) struct Invocation {
-    call: Call,
+    call: PendingCommand,
     name: &'static str,
     class: Effect,
     policy: Policy,
@@ -63,7 +63,7 @@ pub(super) struct Invocation {
 }
 
 impl Invocation {
-    pub(super) fn new(call: Call, name: &'static str, class: Effect) -> Self {
+    pub(super) fn new(call: PendingCommand, name: &'static str, class: Effect) -> Self {
         Self { call, name, class, policy: Policy::default(), approval: None }
     }
 
@@ -88,7 +88,7 @@ impl Invocation {
             Err(e) => return self.call.violate(format!("the input of {} can't be recorded: {e}", self.name)),
         };
         let ask = || {
-            CommandKind::Activity(AskedActivity {
+            CommandKind::Activity(RequestedActivity {
                 name: self.name,
                 class: self.class,
                 input: input.unwrap_or_else(Json::null),
@@ -99,8 +99,8 @@ impl Invocation {
         };
         match self.call.poll(ask) {
             Poll::Pending => Poll::Pending,
-            Poll::Ready(Outcome::Completed(output)) => Poll::Ready(Ok(output)),
-            Poll::Ready(Outcome::Failed(error)) => Poll::Ready(Err(WorkflowError::Activity { summary: summary(), error })),
+            Poll::Ready(CommandOutcome::Completed(output)) => Poll::Ready(Ok(output)),
+            Poll::Ready(CommandOutcome::Failed(error)) => Poll::Ready(Err(WorkflowError::Activity { summary: summary(), error })),
             Poll::Ready(_) => Poll::Ready(Err(WorkflowError::Cancelled)),
         }
     }

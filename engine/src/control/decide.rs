@@ -1,7 +1,7 @@
 //! From a request to the events that record it: one pure function.
 
-use crate::control::overrides::{self, Signed, Step};
-use crate::control::{Refusal, Request, What};
+use crate::control::overrides::{self, Attribution, OverriddenStep};
+use crate::control::{Action, Refusal, Request};
 use crate::event::Event;
 use crate::ids::CommandId;
 use crate::state::{OpenCommand, OpenRun};
@@ -9,7 +9,7 @@ use crate::workflow::Registry;
 
 /// What a decision rests on besides the run's history.
 #[derive(Clone, Copy)]
-pub struct Grounds<'a> {
+pub struct DecisionContext<'a> {
     /// Knows which results of activities may be assumed.
     pub registry: &'a Registry,
     /// Whether an attempt of a command is in flight; without a worker none is.
@@ -20,7 +20,7 @@ pub struct Grounds<'a> {
 ///
 /// # Errors
 /// A [`Refusal`], when the request does not fit the run as it stands.
-pub fn decide(state: Option<&OpenRun>, request: &Request, grounds: &Grounds<'_>) -> Result<Vec<Event>, Refusal> {
+pub fn decide(state: Option<&OpenRun>, request: &Request, grounds: &DecisionContext<'_>) -> Result<Vec<Event>, Refusal> {
     let (run, by, reason) = (request.run, request.by.clone(), request.reason.clone());
     if let Some(reason) = &reason {
         overrides::fits("reason", reason)?;
@@ -33,9 +33,9 @@ pub fn decide(state: Option<&OpenRun>, request: &Request, grounds: &Grounds<'_>)
         return Err(Refusal::RunEnded { run });
     }
     let event = match &request.what {
-        What::Start { .. } => return Err(Refusal::RunExists { run }),
-        What::Signal { signal, payload } => Event::SignalReceived { signal: signal.clone(), payload: payload.clone(), by },
-        What::Approve { gate, in_advance, seen, plan } => {
+        Action::Start { .. } => return Err(Refusal::RunExists { run }),
+        Action::Signal { signal, payload } => Event::SignalReceived { signal: signal.clone(), payload: payload.clone(), by },
+        Action::Approve { gate, in_advance, seen, plan } => {
             let open = open_gate(state, gate);
             if !in_advance || seen.is_some() {
                 same_text(open.clone()?, state, gate, seen.as_deref())?;
@@ -43,32 +43,34 @@ pub fn decide(state: Option<&OpenRun>, request: &Request, grounds: &Grounds<'_>)
             let (in_advance, seen, plan) = (open.is_err(), seen.clone(), plan.clone());
             Event::GateApproved { gate: gate.clone(), by, reason, in_advance, seen, plan }
         }
-        What::Reject { gate } => {
+        Action::Reject { gate } => {
             open_gate(state, gate)?;
             Event::GateRejected { gate: gate.clone(), by, reason }
         }
-        What::Cancel if state.cancelling => return Err(Refusal::AlreadyCancelling { run }),
-        What::Cancel => Event::CancelRequested { by, reason },
-        What::Unpark if state.parked.is_none() => return Err(Refusal::NotParked { run }),
-        What::Unpark => Event::RunUnparked { by, reason },
-        What::Unpause if state.paused.is_none() => return Err(Refusal::NotPaused { run }),
-        What::Unpause => Event::RunUnpaused { by, reason },
-        What::Pause => overrides::pause(state, Signed::of(request)?)?,
-        What::Retry { step } => overrides::retry(&Step::named(state, step)?, Signed::of(request)?, grounds)?,
-        What::Skip { step } => overrides::skip(&Step::named(state, step)?, Signed::of(request)?, grounds)?,
-        What::MarkDone { step, evidence, output } => {
+        Action::Cancel if state.cancelling => return Err(Refusal::AlreadyCancelling { run }),
+        Action::Cancel => Event::CancelRequested { by, reason },
+        Action::Unpark if state.parked.is_none() => return Err(Refusal::NotParked { run }),
+        Action::Unpark => Event::RunUnparked { by, reason },
+        Action::Unpause if state.paused.is_none() => return Err(Refusal::NotPaused { run }),
+        Action::Unpause => Event::RunUnpaused { by, reason },
+        Action::Pause => overrides::pause(state, Attribution::of(request)?)?,
+        Action::Retry { step } => overrides::retry(&OverriddenStep::named(state, step)?, Attribution::of(request)?, grounds)?,
+        Action::Skip { step } => overrides::skip(&OverriddenStep::named(state, step)?, Attribution::of(request)?, grounds)?,
+        Action::MarkDone { step, evidence, output } => {
             let attested = (evidence.as_str(), output.as_ref());
-            overrides::mark_done(&Step::named(state, step)?, attested, Signed::of(request)?, grounds)?
+            overrides::mark_done(&OverriddenStep::named(state, step)?, attested, Attribution::of(request)?, grounds)?
         }
-        What::SetTimeout { step, seconds } => overrides::set_timeout(&Step::named(state, step)?, *seconds, Signed::of(request)?)?,
-        What::Note { text } => overrides::note(by, text)?,
+        Action::SetTimeout { step, seconds } => {
+            overrides::set_timeout(&OverriddenStep::named(state, step)?, *seconds, Attribution::of(request)?)?
+        }
+        Action::Note { text } => overrides::note(by, text)?,
     };
     Ok(vec![event])
 }
 
 /// What creates a run, if that is what is asked.
 fn start(request: &Request) -> Option<Vec<Event>> {
-    let What::Start { workflow, revision, build, input, cluster, approvals, plan } = &request.what else { return None };
+    let Action::Start { workflow, revision, build, input, cluster, approvals, plan } = &request.what else { return None };
     let started = Event::RunStarted {
         workflow: workflow.clone(),
         revision: *revision,

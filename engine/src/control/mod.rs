@@ -6,7 +6,14 @@ mod overrides;
 mod refusal;
 mod request;
 
-pub use decide::{Grounds, decide, text_digest};
+pub use decide::{DecisionContext, decide, text_digest};
 pub use offline::{record_offline, record_offline_with};
 pub use refusal::Refusal;
-pub use request::{Request, What};
+pub use request::{Action, Request};
+
+// Former names: see `deprecated.rs`.
+#[doc(hidden)]
+pub use self::Action as What;
+#[doc(hidden)]
+#[expect(deprecated, reason = "keeps the former paths")]
+pub use crate::deprecated::Grounds;

@@ -1,6 +1,6 @@
 //! Telling something to a run that no worker drives.
 
-use crate::control::{Grounds, Refusal, Request, decide};
+use crate::control::{DecisionContext, Refusal, Request, decide};
 use crate::event::{NewEvent, Record};
 use crate::journal::{Journal, JournalError};
 use crate::state::OpenRun;
@@ -34,7 +34,7 @@ pub fn record_offline_with(
         }
         std::ops::ControlFlow::Continue(())
     })?;
-    let grounds = Grounds { registry, under_way: &|_| false };
+    let grounds = DecisionContext { registry, under_way: &|_| false };
     let events = match decide(state.as_ref(), request, &grounds) {
         Ok(events) => events,
         Err(refusal) => return Ok(Err(refusal)),

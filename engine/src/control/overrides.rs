@@ -1,25 +1,25 @@
 //! The operator's overrides: whether each fits a run as it stands, and the event that records it.
 
 use crate::activity::Effect;
-use crate::control::{Grounds, Refusal, Request};
+use crate::control::{DecisionContext, Refusal, Request};
 use crate::event::Event;
 use crate::ids::{CommandId, RunId};
 use crate::json::Json;
 use crate::state::{OpenActivity, OpenCommand, OpenRun, Phase};
 
 /// A reason, a note or an evidence of more than this belongs into a file; a record of the journal has a limit too.
-const LONGEST_TEXT: usize = 16 * 1024;
+const MAX_TEXT: usize = 16 * 1024;
 
 /// The longest time for one attempt: more than any wait of a procedure.
-const LONGEST_TIMEOUT_DAYS: u64 = 366;
+const MAX_TIMEOUT_DAYS: u64 = 366;
 
 /// Who overrides, and why; nobody does it without a reason.
-pub(super) struct Signed {
+pub(super) struct Attribution {
     by: String,
     reason: String,
 }
 
-impl Signed {
+impl Attribution {
     pub(super) fn of(request: &Request) -> Result<Self, Refusal> {
         let reason = request.reason.clone().unwrap_or_default();
         filled("reason", &reason)?;
@@ -27,14 +27,18 @@ impl Signed {
     }
 }
 
-pub(super) fn pause(state: &OpenRun, Signed { by, reason }: Signed) -> Result<Event, Refusal> {
+pub(super) fn pause(state: &OpenRun, Attribution { by, reason }: Attribution) -> Result<Event, Refusal> {
     match &state.paused {
         Some(pause) => Err(Refusal::AlreadyPaused { run: state.run, by: pause.by.clone() }),
         None => Ok(Event::RunPaused { by, reason }),
     }
 }
 
-pub(super) fn retry(step: &Step<'_>, Signed { by, reason }: Signed, grounds: &Grounds<'_>) -> Result<Event, Refusal> {
+pub(super) fn retry(
+    step: &OverriddenStep<'_>,
+    Attribution { by, reason }: Attribution,
+    grounds: &DecisionContext<'_>,
+) -> Result<Event, Refusal> {
     let activity = step.activity("retried")?;
     let began = matches!(activity.phase, Phase::Began) && activity.class != Effect::Observe;
     let (run, label) = (step.run, step.label());
@@ -45,7 +49,11 @@ pub(super) fn retry(step: &Step<'_>, Signed { by, reason }: Signed, grounds: &Gr
     }
 }
 
-pub(super) fn skip(step: &Step<'_>, Signed { by, reason }: Signed, grounds: &Grounds<'_>) -> Result<Event, Refusal> {
+pub(super) fn skip(
+    step: &OverriddenStep<'_>,
+    Attribution { by, reason }: Attribution,
+    grounds: &DecisionContext<'_>,
+) -> Result<Event, Refusal> {
     let output = match step.open {
         OpenCommand::Timer { .. } => Json::null(),
         OpenCommand::Activity(_) | OpenCommand::Signal { .. } | OpenCommand::Gate { .. } => {
@@ -56,19 +64,23 @@ pub(super) fn skip(step: &Step<'_>, Signed { by, reason }: Signed, grounds: &Gro
 }
 
 pub(super) fn mark_done(
-    step: &Step<'_>,
+    step: &OverriddenStep<'_>,
     (evidence, output): (&str, Option<&Json>),
-    Signed { by, reason }: Signed,
-    grounds: &Grounds<'_>,
+    Attribution { by, reason }: Attribution,
+    grounds: &DecisionContext<'_>,
 ) -> Result<Event, Refusal> {
     filled("evidence", evidence)?;
     let output = step.result(step.activity("marked as done")?, output, grounds)?;
     Ok(Event::StepMarkedDone { command: step.command, output, evidence: evidence.to_owned(), by, reason })
 }
 
-pub(super) fn set_timeout(step: &Step<'_>, seconds: u64, Signed { by, reason }: Signed) -> Result<Event, Refusal> {
-    if seconds == 0 || seconds > LONGEST_TIMEOUT_DAYS * 86_400 {
-        return Err(Refusal::BadTimeout { longest_days: LONGEST_TIMEOUT_DAYS });
+pub(super) fn set_timeout(
+    step: &OverriddenStep<'_>,
+    seconds: u64,
+    Attribution { by, reason }: Attribution,
+) -> Result<Event, Refusal> {
+    if seconds == 0 || seconds > MAX_TIMEOUT_DAYS * 86_400 {
+        return Err(Refusal::BadTimeout { longest_days: MAX_TIMEOUT_DAYS });
     }
     step.activity("given another timeout")?;
     Ok(Event::TimeoutChanged { command: step.command, seconds, by, reason })
@@ -80,7 +92,7 @@ pub(super) fn note(by: String, text: &str) -> Result<Event, Refusal> {
 }
 
 /// A step that is open, as it was named.
-pub(super) struct Step<'a> {
+pub(super) struct OverriddenStep<'a> {
     run: RunId,
     command: CommandId,
     open: &'a OpenCommand,
@@ -88,8 +100,8 @@ pub(super) struct Step<'a> {
 
 /// Refuses a text that the journal should not hold.
 pub(super) fn fits(what: &str, text: &str) -> Result<(), Refusal> {
-    if text.len() > LONGEST_TEXT {
-        return Err(Refusal::TooLong { what: what.to_owned(), limit: LONGEST_TEXT });
+    if text.len() > MAX_TEXT {
+        return Err(Refusal::TooLong { what: what.to_owned(), limit: MAX_TEXT });
     }
     Ok(())
 }
@@ -101,7 +113,7 @@ fn filled(what: &str, text: &str) -> Result<(), Refusal> {
     fits(what, text)
 }
 
-impl<'a> Step<'a> {
+impl<'a> OverriddenStep<'a> {
     /// The open step of a number (`7`, `#7`), or the only one of an activity.
     pub(super) fn named(state: &'a OpenRun, text: &str) -> Result<Self, Refusal> {
         let number = text.strip_prefix('#').unwrap_or(text).parse::<u32>().ok().map(CommandId);
@@ -134,7 +146,7 @@ impl<'a> Step<'a> {
     }
 
     /// The result of a step that a person decides on: as given, or as the activity assumes it.
-    fn result(&self, activity: &OpenActivity, given: Option<&Json>, grounds: &Grounds<'_>) -> Result<Json, Refusal> {
+    fn result(&self, activity: &OpenActivity, given: Option<&Json>, grounds: &DecisionContext<'_>) -> Result<Json, Refusal> {
         let (run, command, step) = (self.run, self.command, self.label());
         if activity.class != Effect::Observe && (grounds.under_way)(command) {
             return Err(Refusal::UnderWay { run, step });
@@ -143,15 +155,19 @@ impl<'a> Step<'a> {
         let bad = |cause: String| Refusal::BadOutput { run, step: step.clone(), cause };
         if let Some(given) = given {
             fits("output", given.as_str())?;
-            return grounds.registry.check_output(&activity.name, given).ok_or_else(unknown)?.map_err(|e| bad(in_short(&e)));
+            return grounds
+                .registry
+                .check_output(&activity.name, given)
+                .ok_or_else(unknown)?
+                .map_err(|e| bad(without_position(&e)));
         }
         let assumed = grounds.registry.assumed(&activity.name, &activity.input).ok_or_else(unknown)?;
-        if let Some(output) = assumed.map_err(|e| bad(in_short(&e)))? {
+        if let Some(output) = assumed.map_err(|e| bad(without_position(&e)))? {
             return Ok(output);
         }
         let empty = Json::of(&serde_json::Map::new()).map_err(|e| bad(e.to_string()))?;
         let lacks = grounds.registry.check_output(&activity.name, &empty).and_then(Result::err);
-        let expects = lacks.map_or_else(|| "any object is accepted".to_owned(), |e| in_short(&e));
+        let expects = lacks.map_or_else(|| "any object is accepted".to_owned(), |e| without_position(&e));
         Err(Refusal::NeedsOutput { run, command, step, expects })
     }
 }
@@ -167,7 +183,7 @@ fn label((command, open): (&CommandId, &OpenCommand)) -> String {
 }
 
 /// What serde says, without the place in a text that nobody wrote in lines.
-fn in_short(error: &serde_json::Error) -> String {
+fn without_position(error: &serde_json::Error) -> String {
     let text = error.to_string();
     text.split_once(" at line ").map_or(text.clone(), |(text, _)| text.to_owned())
 }

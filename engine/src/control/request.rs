@@ -16,12 +16,12 @@ pub struct Request {
     #[serde(default)]
     pub reason: Option<String>,
     /// What.
-    pub what: What,
+    pub what: Action,
 }
 
 /// What is told.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum What {
+pub enum Action {
     /// Create the run.
     Start {
         /// The registered workflow name.

@@ -16,7 +16,7 @@ use crate::time::Timestamp;
 
 /// A run stands for the newest one that continues it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Call {
+pub(crate) enum ClientCall {
     /// Gives whether it is new. With `again`, a run that has ended is followed by another.
     Start {
         run: RunId,
@@ -24,27 +24,27 @@ pub(crate) enum Call {
         again: bool,
     },
     Tell(Request),
-    /// Gives a [`Standing`], or none if no worker drives the run there.
+    /// Gives a [`WaitResult`], or none if no worker drives the run there.
     Wait {
         run: RunId,
-        goal: Goal,
+        goal: WaitTarget,
     },
     Query {
         run: RunId,
         name: String,
     },
     Prune(Timestamp),
-    Read(Read),
+    Read(JournalQuery),
 }
 
-pub(crate) type Answer = Result<Json, EngineError>;
+pub(crate) type CallResult = Result<Json, EngineError>;
 
-pub(crate) fn reply(value: &impl Serialize) -> Answer {
+pub(crate) fn reply(value: &impl Serialize) -> CallResult {
     Ok(Json::of(value)?)
 }
 
 /// The id of the run to create, if there is one to create.
-pub(crate) fn to_start(run: RunId, found: Option<&Stored>, again: bool) -> Option<RunId> {
+pub(crate) fn to_start(run: RunId, found: Option<&StoredRun>, again: bool) -> Option<RunId> {
     match found {
         None => Some(run),
         Some(found) => (again && found.state.ended.is_some()).then(|| successor(run)),
@@ -53,26 +53,28 @@ pub(crate) fn to_start(run: RunId, found: Option<&Stored>, again: bool) -> Optio
 
 /// What is waited for.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Goal {
+pub(crate) enum WaitTarget {
     End,
     Gate(String),
 }
 
 /// How a wait ends: with the run's result or the gate's text, or without.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Standing(pub(super) Result<Json, RunError>);
+pub(crate) struct WaitResult(pub(super) Result<Json, RunError>);
 
-impl Standing {
+impl WaitResult {
     /// None while the run is on its way.
-    pub(crate) fn of(state: &OpenRun, goal: &Goal) -> Option<Self> {
+    pub(crate) fn of(state: &OpenRun, goal: &WaitTarget) -> Option<Self> {
         Some(Self(match (&state.ended, &state.parked, goal) {
-            (Some(RunEnd::Completed(output)), _, Goal::End) => Ok(output.clone()),
-            (Some(RunEnd::Completed(_)), _, Goal::Gate(_)) => Err(RunError::Engine(Refusal::RunEnded { run: state.run }.into())),
+            (Some(RunEnd::Completed(output)), _, WaitTarget::End) => Ok(output.clone()),
+            (Some(RunEnd::Completed(_)), _, WaitTarget::Gate(_)) => {
+                Err(RunError::Engine(Refusal::RunEnded { run: state.run }.into()))
+            }
             (Some(RunEnd::Failed(error)), ..) => Err(RunError::Failed(error.clone())),
             (Some(RunEnd::Cancelled(error)), ..) => Err(RunError::Cancelled(error.clone())),
             (None, Some(why), _) => Err(RunError::Parked(why.clone())),
-            (None, None, Goal::End) => return None,
-            (None, None, Goal::Gate(name)) => state.open.values().find_map(|open| {
+            (None, None, WaitTarget::End) => return None,
+            (None, None, WaitTarget::Gate(name)) => state.open.values().find_map(|open| {
                 let OpenCommand::Gate { gate, text, .. } = open else { return None };
                 (gate == name).then(|| Ok(reply(text)?))
             })?,
@@ -82,7 +84,7 @@ impl Standing {
 
 /// What the journal alone answers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Read {
+pub(crate) enum JournalQuery {
     /// Gives the ids of all runs that were not continued, newest first.
     Runs { only_open: bool },
     /// Gives the summaries of those that exist and match.
@@ -91,8 +93,8 @@ pub(crate) enum Read {
     History(RunId),
 }
 
-impl Read {
-    pub(crate) fn answer(self, journal: &mut dyn Journal, lineages: &Lineages) -> Answer {
+impl JournalQuery {
+    pub(crate) fn answer(self, journal: &mut dyn Journal, lineages: &Lineages) -> CallResult {
         match self {
             Self::Runs { only_open } => {
                 let runs = journal.runs()?.into_iter().rev().filter(|head| !(only_open && head.ended)).map(|head| head.run);
@@ -101,7 +103,7 @@ impl Read {
             Self::Summaries { runs, filter } => {
                 let mut found = Vec::new();
                 for run in runs {
-                    let stored = Stored::read_if(journal, lineages.newest(run), &|first| filter.matches_start(first))?;
+                    let stored = StoredRun::read_if(journal, lineages.newest(run), &|first| filter.matches_start(first))?;
                     found.extend(stored.and_then(|stored| filter.summary(stored)));
                 }
                 reply(&found)
@@ -115,12 +117,12 @@ impl Read {
 }
 
 /// A run as its history has it.
-pub(crate) struct Stored {
+pub(crate) struct StoredRun {
     pub(crate) state: OpenRun,
     pub(crate) origin: Origin,
 }
 
-impl Stored {
+impl StoredRun {
     pub(crate) fn read(journal: &mut dyn Journal, run: RunId) -> Result<Option<Self>, JournalError> {
         Self::read_if(journal, run, &|_| true)
     }

@@ -10,10 +10,10 @@ use futures::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::call::Read;
-use super::directory::Directory;
-use super::running::Running;
-use super::{Call, EngineError, Filter, RunHandle, RunSummary};
+use super::call::JournalQuery;
+use super::directory::DirectoryClient;
+use super::running::RunningWorker;
+use super::{ClientCall, EngineError, Filter, RunHandle, RunSummary};
 use crate::def::WorkflowDef;
 use crate::ids::RunId;
 use crate::journal::{Codec, JournalReader, Pruned};
@@ -39,15 +39,15 @@ const SEARCH_PAGE: usize = 128;
 /// ```
 #[derive(Clone)]
 pub struct Client {
-    pub(super) route: Route,
+    pub(super) route: ClientBackend,
     /// Who the history says that requests are from.
     pub(super) program: Arc<str>,
 }
 
 #[derive(Clone)]
-pub(super) enum Route {
-    Worker(Arc<Running>),
-    Directory(Directory),
+pub(super) enum ClientBackend {
+    Worker(Arc<RunningWorker>),
+    Directory(DirectoryClient),
 }
 
 impl Client {
@@ -58,13 +58,16 @@ impl Client {
     #[expect(clippy::unused_async, reason = "it is called as Engine::open is")]
     pub async fn open(dir: impl AsRef<Path>) -> Result<Self, EngineError> {
         JournalReader::open(dir.as_ref())?;
-        Ok(Self { route: Route::Directory(Directory { path: dir.as_ref().to_owned(), codec: None }), program: own_name().into() })
+        Ok(Self {
+            route: ClientBackend::Directory(DirectoryClient { path: dir.as_ref().to_owned(), codec: None }),
+            program: own_name().into(),
+        })
     }
 
     /// The engine's [codec](crate::EngineBuilder::codec), needed while no engine runs. Default: none.
     #[must_use]
     pub fn codec(mut self, codec: impl Codec) -> Self {
-        if let Route::Directory(directory) = &mut self.route {
+        if let ClientBackend::Directory(directory) = &mut self.route {
             directory.codec = Some(Arc::new(codec));
         }
         self
@@ -95,7 +98,7 @@ impl Client {
     /// The runs that match, newest first. There is no index: it reads runs until the filter's limit is reached, and passes over
     /// ended ones if only open ones can match.
     pub async fn search(&self, filter: Filter) -> Result<Vec<RunSummary>, EngineError> {
-        let runs: Vec<RunId> = self.call(Call::Read(Read::Runs { only_open: filter.only_open })).await?;
+        let runs: Vec<RunId> = self.call(ClientCall::Read(JournalQuery::Runs { only_open: filter.only_open })).await?;
         let limit = filter.limit.unwrap_or(usize::MAX);
         let mut found = Vec::new();
         for page in runs.chunks(SEARCH_PAGE) {
@@ -110,17 +113,17 @@ impl Client {
     /// Deletes the runs that ended before a time from the disk, which frees their keys. Runs that still
     /// [hold](crate::WorkflowContext::hold) a change are kept. The journal is rewritten, and no run moves while that lasts.
     pub async fn prune(&self, ended_before: Timestamp) -> Result<Pruned, EngineError> {
-        self.call(Call::Prune(ended_before)).await
+        self.call(ClientCall::Prune(ended_before)).await
     }
 
     pub(super) async fn summaries(&self, runs: &[RunId], filter: &Filter) -> Result<Vec<RunSummary>, EngineError> {
-        self.call(Call::Read(Read::Summaries { runs: runs.to_vec(), filter: filter.clone() })).await
+        self.call(ClientCall::Read(JournalQuery::Summaries { runs: runs.to_vec(), filter: filter.clone() })).await
     }
 
-    pub(super) async fn call<T: DeserializeOwned>(&self, call: Call) -> Result<T, EngineError> {
+    pub(super) async fn call<T: DeserializeOwned>(&self, call: ClientCall) -> Result<T, EngineError> {
         let answer = match &self.route {
-            Route::Worker(running) => running.call(call).await,
-            Route::Directory(directory) => directory.call(call).await,
+            ClientBackend::Worker(running) => running.call(call).await,
+            ClientBackend::Directory(directory) => directory.call(call).await,
         };
         Ok(answer?.to()?)
     }
@@ -159,7 +162,7 @@ impl<O: 'static> IntoFuture for Start<O> {
     fn into_future(self) -> Self::IntoFuture {
         let Self { client, run, new, again, .. } = self;
         Box::pin(async move {
-            let is_new = client.call(Call::Start { run, new: new?, again }).await?;
+            let is_new = client.call(ClientCall::Start { run, new: new?, again }).await?;
             Ok(RunHandle::new(client, run, is_new))
         })
     }

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::call::Read;
-use super::{Answer, Call, EngineError, Standing, Stored, reply, to_start};
+use super::call::JournalQuery;
+use super::{CallResult, ClientCall, EngineError, StoredRun, WaitResult, reply, to_start};
 use crate::control::{Refusal, Request, record_offline};
 use crate::event::{Event, NewEvent};
 use crate::journal::{Codec, CodedJournal, DiskJournal, Journal, JournalOptions, is_encoded};
@@ -15,25 +15,25 @@ use crate::remote::{Remote, RemoteError};
 use crate::time::{Clock, SystemClock};
 
 /// How long a journal may be locked while no worker listens: by a client, or by a worker that starts or stops.
-const PATIENCE: Duration = Duration::from_secs(30);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 
 const PAUSE: Duration = Duration::from_millis(10);
 
 #[derive(Clone)]
-pub(super) struct Directory {
+pub(super) struct DirectoryClient {
     pub(super) path: PathBuf,
     pub(super) codec: Option<Arc<dyn Codec>>,
 }
 
-impl Directory {
-    pub(super) async fn call(&self, call: Call) -> Answer {
-        let mut patience = Patience::new();
+impl DirectoryClient {
+    pub(super) async fn call(&self, call: ClientCall) -> CallResult {
+        let mut deadline = LockDeadline::new();
         loop {
             let error = match Remote::connect(&self.path).await {
                 Ok(mut remote) => match remote.call(call.clone()).await {
                     Ok(Err(EngineError::Stopped)) => EngineError::Stopped,
                     Ok(answer) => return answer,
-                    Err(error) if matches!(call, Call::Tell(_)) || matches!(error, RemoteError::Protocol(_)) => {
+                    Err(error) if matches!(call, ClientCall::Tell(_)) || matches!(error, RemoteError::Protocol(_)) => {
                         return Err(EngineError::NoAnswer(error.to_string()));
                     }
                     // The worker went away, and every other call may be repeated.
@@ -52,20 +52,20 @@ impl Directory {
                 }
                 Err(error) => return Err(EngineError::Journal(format!("{}: {error}", self.path.display()))),
             };
-            if matches!(call, Call::Wait { .. }) {
-                return reply(&None::<Standing>);
+            if matches!(call, ClientCall::Wait { .. }) {
+                return reply(&None::<WaitResult>);
             }
-            patience.wait(error).await?;
+            deadline.wait(error).await?;
         }
     }
 
     /// Opens the journal for a worker; waits for clients, but not for another worker.
     pub(super) async fn open(&self, clock: &Arc<dyn Clock>, options: &JournalOptions) -> Result<DiskJournal, EngineError> {
-        let mut patience = Patience::new();
+        let mut deadline = LockDeadline::new();
         loop {
             let (path, clock, options) = (self.path.clone(), clock.clone(), options.clone());
             match blocking(move || Ok(DiskJournal::open(&path, &clock, options)?)).await {
-                Err(locked @ EngineError::Locked(_)) if !self.has_worker().await => patience.wait(locked).await?,
+                Err(locked @ EngineError::Locked(_)) if !self.has_worker().await => deadline.wait(locked).await?,
                 opened => return opened,
             }
         }
@@ -74,33 +74,34 @@ impl Directory {
     /// One that is stopping, or was killed a moment ago, may still have its socket, but takes no calls.
     async fn has_worker(&self) -> bool {
         let Ok(mut remote) = Remote::connect(&self.path).await else { return false };
-        let answer = tokio::time::timeout(PATIENCE, remote.call(Call::Read(Read::Runs { only_open: true }))).await;
+        let answer =
+            tokio::time::timeout(LOCK_TIMEOUT, remote.call(ClientCall::Read(JournalQuery::Runs { only_open: true }))).await;
         matches!(answer, Ok(Ok(Ok(_)) | Err(RemoteError::Protocol(_))))
     }
 
-    fn call_offline(self, call: Call) -> Answer {
+    fn call_offline(self, call: ClientCall) -> CallResult {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let mut opened = with_codec(Box::new(DiskJournal::open(&self.path, &clock, JournalOptions::default())?), self.codec)?;
         let (journal, now) = (opened.as_mut(), clock.now());
         let lineages = Lineages::of(&journal.runs()?);
         let answer = match call {
-            Call::Start { run, new, again } => {
+            ClientCall::Start { run, new, again } => {
                 let run = lineages.newest(run);
-                let run = to_start(run, Stored::read(journal, run)?.as_ref(), again);
+                let run = to_start(run, StoredRun::read(journal, run)?.as_ref(), again);
                 let build = new.origin.by.clone();
                 journal.append(run.map(|run| NewEvent { run, seq: 1, at: now, event: new.started(&build, None) }).as_slice())?;
                 reply(&run.is_some())
             }
-            Call::Tell(request) => {
+            ClientCall::Tell(request) => {
                 reply(&record_offline(journal, &Request { run: lineages.newest(request.run), ..request }, now)??)
             }
-            Call::Wait { run, goal } => {
-                let found = Stored::read(journal, lineages.newest(run))?.ok_or(Refusal::NoSuchRun { run })?;
-                reply(&Standing::of(&found.state, &goal))
+            ClientCall::Wait { run, goal } => {
+                let found = StoredRun::read(journal, lineages.newest(run))?.ok_or(Refusal::NoSuchRun { run })?;
+                reply(&WaitResult::of(&found.state, &goal))
             }
-            Call::Query { .. } => Err(EngineError::Stopped),
-            Call::Prune(ended_before) => reply(&journal.prune(ended_before)?),
-            Call::Read(read) => read.answer(journal, &lineages),
+            ClientCall::Query { .. } => Err(EngineError::Stopped),
+            ClientCall::Prune(ended_before) => reply(&journal.prune(ended_before)?),
+            ClientCall::Read(read) => read.answer(journal, &lineages),
         };
         opened.close()?;
         answer
@@ -131,16 +132,16 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, EngineErro
     tokio::task::spawn_blocking(work).await.map_err(|error| EngineError::NoAnswer(error.to_string()))?
 }
 
-struct Patience(Instant);
+struct LockDeadline(Instant);
 
-impl Patience {
+impl LockDeadline {
     fn new() -> Self {
         Self(Instant::now())
     }
 
     /// Pauses before the next try, or gives the error if the time is over.
     async fn wait(&mut self, error: EngineError) -> Result<(), EngineError> {
-        if self.0.elapsed() >= PATIENCE {
+        if self.0.elapsed() >= LOCK_TIMEOUT {
             return Err(error);
         }
         tokio::time::sleep(PAUSE).await;

@@ -10,11 +10,11 @@ use futures::FutureExt as _;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
-use super::client::Route;
-use super::directory::{Directory, with_codec};
-use super::running::Running;
+use super::client::ClientBackend;
+use super::directory::{DirectoryClient, with_codec};
+use super::running::RunningWorker;
 use super::schedule::{SCHEDULE, follow};
-use super::{Call, Client, EngineError, Filter};
+use super::{Client, ClientCall, EngineError, Filter};
 use crate::journal::{Codec, Journal, JournalOptions};
 use crate::remote::Listener;
 use crate::replay::panic_text;
@@ -29,7 +29,7 @@ use crate::workflow::Registry;
 #[derive(Debug)]
 pub struct Engine {
     client: Client,
-    running: Arc<Running>,
+    running: Arc<RunningWorker>,
     task: JoinHandle<Result<WorkerReport, EngineError>>,
 }
 
@@ -166,7 +166,7 @@ impl EngineBuilder {
     /// As [`Engine::open`].
     pub async fn open(self, dir: impl AsRef<Path>) -> Result<Engine, EngineError> {
         self.check()?;
-        let directory = Directory { path: dir.as_ref().to_owned(), codec: None };
+        let directory = DirectoryClient { path: dir.as_ref().to_owned(), codec: None };
         let journal = directory.open(&self.clock, &self.journal).await?;
         let listener = Listener::bind(&directory.path)
             .map_err(|error| EngineError::Journal(format!("creating the socket in {}: {error}", directory.path.display())))?;
@@ -198,7 +198,7 @@ impl EngineBuilder {
             helpers.spawn(retain(worker.handle(), self.clock, keep));
         }
         let (ended, end) = watch::channel(None);
-        let running = Arc::new(Running { worker: worker.handle(), end });
+        let running = Arc::new(RunningWorker { worker: worker.handle(), end });
         let task = tokio::spawn(async move {
             let report = match AssertUnwindSafe(worker.run()).catch_unwind().await {
                 Ok(report) => report.map_err(|WorkerError::Journal(error)| error.into()),
@@ -209,7 +209,7 @@ impl EngineBuilder {
             ended.send_replace(Some(report.as_ref().err().cloned().unwrap_or(EngineError::Stopped)));
             report
         });
-        let client = Client { route: Route::Worker(running.clone()), program };
+        let client = Client { route: ClientBackend::Worker(running.clone()), program };
         // The first answer comes when the open runs are loaded.
         client.summaries(&[], &Filter::new()).await?;
         Ok(Engine { client, running, task })
@@ -219,7 +219,9 @@ impl EngineBuilder {
 async fn retain(worker: WorkerHandle, clock: Arc<dyn Clock>, keep: Duration) {
     let pause = (keep / 10).clamp(Duration::from_secs(1), Duration::from_secs(24 * 3600));
     let keep = i64::try_from(keep.as_micros()).unwrap_or(i64::MAX);
-    while let Ok(answer) = worker.call(Call::Prune(Timestamp::from_micros(clock.now().as_micros().saturating_sub(keep)))).await {
+    while let Ok(answer) =
+        worker.call(ClientCall::Prune(Timestamp::from_micros(clock.now().as_micros().saturating_sub(keep)))).await
+    {
         if let Err(error) = answer {
             tracing::warn!("ended runs could not be pruned: {error}");
         }

@@ -6,9 +6,9 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::call::Read;
-use super::{Call, Client, EngineError, Filter, Goal, RunError, RunSummary, Standing};
-use crate::control::{Refusal, Request, What};
+use super::call::JournalQuery;
+use super::{Client, ClientCall, EngineError, Filter, RunError, RunSummary, WaitResult, WaitTarget};
+use crate::control::{Action, Refusal, Request};
 use crate::event::Record;
 use crate::ids::{CommandId, RunId};
 use crate::json::Json;
@@ -49,18 +49,18 @@ impl<O> RunHandle<O> {
     where
         O: DeserializeOwned,
     {
-        self.wait(Goal::End).await
+        self.wait(WaitTarget::End).await
     }
 
     /// Waits until the run stands at a gate, and gives the gate's text. It is an error if the run ends or parks first.
     /// Other gates don't end the wait; [`summary`](Self::summary) lists those that are open.
     pub async fn wait_for_gate(&self, gate: &str) -> Result<String, RunError> {
-        self.wait(Goal::Gate(gate.to_owned())).await
+        self.wait(WaitTarget::Gate(gate.to_owned())).await
     }
 
-    async fn wait<T: DeserializeOwned>(&self, goal: Goal) -> Result<T, RunError> {
+    async fn wait<T: DeserializeOwned>(&self, goal: WaitTarget) -> Result<T, RunError> {
         loop {
-            if let Some(Standing(reached)) = self.client.call(Call::Wait { run: self.run, goal: goal.clone() }).await? {
+            if let Some(WaitResult(reached)) = self.client.call(ClientCall::Wait { run: self.run, goal: goal.clone() }).await? {
                 return Ok(reached?.to().map_err(EngineError::from)?);
             }
             tokio::time::sleep(POLL).await;
@@ -69,7 +69,7 @@ impl<O> RunHandle<O> {
 
     /// What the workflow last [published](crate::WorkflowContext::publish) under a name, also after its end. It needs a running engine.
     pub async fn query<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, EngineError> {
-        self.client.call(Call::Query { run: self.run, name: name.to_owned() }).await
+        self.client.call(ClientCall::Query { run: self.run, name: name.to_owned() }).await
     }
 
     /// Where the run stands now: its status, its open gates, why it is parked.
@@ -85,34 +85,34 @@ impl<O> RunHandle<O> {
 
     /// Every event of the run. [`replay`](fn@crate::replay) tells whether other code could continue it.
     pub async fn history(&self) -> Result<Vec<Record>, EngineError> {
-        let records: Vec<_> = self.client.call(Call::Read(Read::History(self.run))).await?;
+        let records: Vec<_> = self.client.call(ClientCall::Read(JournalQuery::History(self.run))).await?;
         Ok(records.into_iter().map(|(global, run, seq, at, event)| Record { global, run, seq, at, event }).collect())
     }
 
     /// Sends a [signal](crate::WorkflowContext::signal), which is kept until the workflow asks for it.
     pub async fn signal<T: Serialize + ?Sized>(&self, name: &str, payload: &T) -> Result<(), EngineError> {
-        self.tell(What::Signal { signal: name.to_owned(), payload: Json::of(payload)? }, &self.client.program, None).await
+        self.send(Action::Signal { signal: name.to_owned(), payload: Json::of(payload)? }, &self.client.program, None).await
     }
 
     /// Approves a gate. It is refused unless the gate is open: see [`wait_for_gate`](Self::wait_for_gate).
     pub async fn approve(&self, gate: &str, by: &str) -> Result<(), EngineError> {
-        self.tell(What::Approve { gate: gate.to_owned(), in_advance: false, seen: None, plan: None }, by, None).await
+        self.send(Action::Approve { gate: gate.to_owned(), in_advance: false, seen: None, plan: None }, by, None).await
     }
 
     /// Rejects an open gate: the workflow gets [`WorkflowError::Rejected`](crate::WorkflowError::Rejected).
     pub async fn reject(&self, gate: &str, by: &str, reason: &str) -> Result<(), EngineError> {
-        self.tell(What::Reject { gate: gate.to_owned() }, by, Some(reason)).await
+        self.send(Action::Reject { gate: gate.to_owned() }, by, Some(reason)).await
     }
 
     /// Asks the run to end: the workflow gets [`WorkflowError::Cancelled`](crate::WorkflowError::Cancelled), and
     /// [may clean up](crate::guide#undo-after-a-failure).
     pub async fn cancel(&self, by: &str) -> Result<(), EngineError> {
-        self.tell(What::Cancel, by, None).await
+        self.send(Action::Cancel, by, None).await
     }
 
     /// Lets a parked run continue: a step gets a new set of attempts, and one in doubt is probed again.
     pub async fn unpark(&self, by: &str) -> Result<(), EngineError> {
-        self.tell(What::Unpark, by, None).await
+        self.send(Action::Unpark, by, None).await
     }
 
     /// Attests that a step took effect, with this result; [`ParkReason::command`](crate::ParkReason::command) names the step.
@@ -124,13 +124,15 @@ impl<O> RunHandle<O> {
         by: &str,
         evidence: &str,
     ) -> Result<(), EngineError> {
-        let what = What::MarkDone { step: step.0.to_string(), evidence: evidence.to_owned(), output: Some(Json::of(output)?) };
-        self.tell(what, by, Some(evidence)).await
+        let what = Action::MarkDone { step: step.0.to_string(), evidence: evidence.to_owned(), output: Some(Json::of(output)?) };
+        self.send(what, by, Some(evidence)).await
     }
 
     /// Tells the run anything else: pause, retry, skip, a note, an approval in advance. Pauses and overrides need a reason.
-    pub async fn tell(&self, what: What, by: &str, reason: Option<&str>) -> Result<(), EngineError> {
-        self.client.call(Call::Tell(Request { run: self.run, by: by.to_owned(), reason: reason.map(str::to_owned), what })).await
+    pub async fn send(&self, what: Action, by: &str, reason: Option<&str>) -> Result<(), EngineError> {
+        self.client
+            .call(ClientCall::Tell(Request { run: self.run, by: by.to_owned(), reason: reason.map(str::to_owned), what }))
+            .await
     }
 }
 

@@ -2,17 +2,17 @@
 
 use tokio::sync::watch;
 
-use super::{Answer, Call, EngineError};
+use super::{CallResult, ClientCall, EngineError};
 use crate::worker::WorkerHandle;
 
 /// The worker of an engine, which stops when the last one lets go of it.
-pub(super) struct Running {
+pub(super) struct RunningWorker {
     pub(super) worker: WorkerHandle,
     pub(super) end: watch::Receiver<Option<EngineError>>,
 }
 
-impl Running {
-    pub(super) async fn call(&self, call: Call) -> Answer {
+impl RunningWorker {
+    pub(super) async fn call(&self, call: ClientCall) -> CallResult {
         match self.worker.call(call).await {
             Ok(answer) => answer,
             Err(_) => Err(self.stopped().await),
@@ -24,13 +24,13 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for RunningWorker {
     fn drop(&mut self) {
         self.worker.stop();
     }
 }
 
-impl std::fmt::Debug for Running {
+impl std::fmt::Debug for RunningWorker {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Running").field("end", &*self.end.borrow()).finish_non_exhaustive()
     }

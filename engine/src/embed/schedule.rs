@@ -116,7 +116,7 @@ impl Client {
     async fn change(&self, name: &str, wanted: Option<&Scheduled>) -> Result<bool, EngineError> {
         match self.run(RunId::of_key(SCHEDULE.name(), name)).signal(CHANGE, &wanted).await {
             Err(EngineError::Refused(Refusal::NoSuchRun { .. } | Refusal::RunEnded { .. })) => Ok(false),
-            told => told.map(|()| true),
+            reported => reported.map(|()| true),
         }
     }
 }

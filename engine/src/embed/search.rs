@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::Stored;
+use super::StoredRun;
 use crate::event::ParkReason;
 use crate::ids::RunId;
 use crate::time::Timestamp;
@@ -64,14 +64,14 @@ impl Filter {
         Self { limit: Some(runs), ..self }
     }
 
-    pub(super) fn matches_start(&self, Stored { state, origin }: &Stored) -> bool {
+    pub(super) fn matches_start(&self, StoredRun { state, origin }: &StoredRun) -> bool {
         self.workflow.as_ref().is_none_or(|workflow| *workflow == state.workflow)
             && self.parent.is_none_or(|wanted| origin.parent.is_some_and(|(parent, _)| parent == wanted))
             && self.labels.iter().all(|(name, value)| origin.labels.get(name) == Some(value))
     }
 
     /// None if the run stands elsewhere than is asked for.
-    pub(super) fn summary(&self, Stored { state, origin }: Stored) -> Option<RunSummary> {
+    pub(super) fn summary(&self, StoredRun { state, origin }: StoredRun) -> Option<RunSummary> {
         let status = RunStatus::of(&state);
         let is_wanted = self.status.is_none_or(|wanted| wanted == status) && !(self.only_open && status.is_end());
         is_wanted.then(|| RunSummary {

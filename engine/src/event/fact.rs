@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::activity::{ActivityError, Effect};
-use crate::event::{ParkReason, ProbeVerdict};
+use crate::event::{OutcomeVerdict, ParkReason};
 use crate::ids::CommandId;
 use crate::json::Json;
 use crate::time::Timestamp;
@@ -126,7 +126,7 @@ pub enum Event {
         /// The attempt in doubt.
         attempt: u32,
         /// What the world said.
-        verdict: ProbeVerdict,
+        verdict: OutcomeVerdict,
         /// What was seen.
         evidence: String,
     },

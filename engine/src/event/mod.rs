@@ -5,5 +5,5 @@ mod park;
 mod record;
 
 pub use fact::Event;
-pub use park::{ParkReason, ProbeVerdict};
+pub use park::{OutcomeVerdict, ParkReason};
 pub use record::{NewEvent, Record};

@@ -8,7 +8,7 @@ use crate::ids::CommandId;
 /// What a probe said, short of finding the effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ProbeVerdict {
+pub enum OutcomeVerdict {
     /// The effect did not take place; another attempt follows.
     DidNotHappen,
     /// A person must tell; the run parks.

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 
-use self::fields::{Field, fields};
+use self::fields::{CodedField, fields};
 use super::{Journal, JournalError, OperationalNote, Pruned, RecoveryNote, RunHead};
 use crate::event::{Event, NewEvent, Record};
 use crate::ids::RunId;
@@ -182,8 +182,8 @@ impl<'a> Envelope<'a> {
     fn encode(&self, event: &mut Event) -> io::Result<()> {
         for field in fields(event) {
             match field {
-                Field::Text(text) => *text = self.seal(text)?,
-                Field::Value(value) => *value = Json::of(&self.seal(value.as_str())?)?,
+                CodedField::Text(text) => *text = self.seal(text)?,
+                CodedField::Value(value) => *value = Json::of(&self.seal(value.as_str())?)?,
             }
         }
         Ok(())
@@ -192,12 +192,12 @@ impl<'a> Envelope<'a> {
     fn decode(&self, event: &mut Event) -> io::Result<()> {
         for field in fields(event) {
             match field {
-                Field::Text(text) => {
+                CodedField::Text(text) => {
                     if let Some(plain) = self.open(text)? {
                         *text = plain;
                     }
                 }
-                Field::Value(value) => {
+                CodedField::Value(value) => {
                     // An envelope has no character that JSON escapes.
                     if let Some(plain) = self.open(value.as_str().trim_matches('"'))? {
                         *value = serde_json::from_str(&plain)?;

@@ -17,11 +17,11 @@ use tokio::sync::watch;
 use super::heads::{Head, Heads};
 use super::identity::JournalId;
 use super::lock::{self, WorkerLock};
-use super::log::{Durable, Log, Opened};
+use super::log::{Durable, Log, OpenedLog};
 use super::media::{FileSystem, Media};
 use super::scan::Scanner;
 use super::segment::{self, Position};
-use super::store::{Limits, Store};
+use super::store::{DerivedStore, StoreLimits};
 use super::{Journal, JournalError, LogTail, OperationalNote, Pruned, RecoveryNote, RunHead, newer, private};
 use crate::event::{NewEvent, Record};
 use crate::ids::RunId;
@@ -34,7 +34,7 @@ const SEGMENT_BYTES: u64 = 64 << 20;
 const NOTES_PER_RUN: usize = 1_000;
 
 /// A sound store opens in milliseconds; a busy disk is given more.
-const STORE_PATIENCE: Duration = Duration::from_secs(10);
+const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Reading a record from the store costs as much as passing over so many in the log (benches/journal.rs).
 const STORE_COST: u64 = 8;
@@ -47,8 +47,8 @@ pub struct DiskJournal {
     log_dir: PathBuf,
     log: Log,
     heads: Heads,
-    store: Store,
-    limits: Limits,
+    store: DerivedStore,
+    limits: StoreLimits,
     /// Who follows the log, once there is somebody.
     tail: Option<watch::Sender<Durable>>,
     cut: Option<RecoveryNote>,
@@ -57,7 +57,7 @@ pub struct DiskJournal {
     id: JournalId,
     replay_from: ReplaySource,
     /// From this record on all stand in today's format.
-    todays_from: u64,
+    current_format_from: u64,
     /// The next free places of the runs in the commit at hand.
     staged: HashMap<RunId, u64>,
     // Last, so that the lock is given back when everything else is done.
@@ -84,7 +84,7 @@ impl Default for JournalOptions {
         Self {
             segment_bytes: SEGMENT_BYTES,
             notes_per_run: NOTES_PER_RUN,
-            store_patience: STORE_PATIENCE,
+            store_patience: STORE_TIMEOUT,
             replay_from: ReplaySource::Cheapest,
             media: Arc::new(FileSystem),
         }
@@ -125,14 +125,14 @@ impl DiskJournal {
         let lock = WorkerLock::take(dir, clock.now())?;
         prune::remove_staged(dir, media.as_ref())?;
         let id = JournalId::ensure(dir)?;
-        let Opened { mut log, heads: tail, incarnation: last_recorded, cut } =
+        let OpenedLog { mut log, heads: tail, incarnation: last_recorded, cut } =
             Log::open_with(log_dir.clone(), Arc::clone(&media), segment_bytes, seen)?;
         let incarnation = lock::next_incarnation(dir, last_recorded, media.as_ref())?;
         log.set_incarnation(incarnation);
-        let limits = Limits { notes_per_run, patience: store_patience };
-        let store = Store::start(dir, log_dir.clone(), log.durable(), limits)?;
+        let limits = StoreLimits { notes_per_run, timeout: store_patience };
+        let store = DerivedStore::start(dir, log_dir.clone(), log.durable(), limits)?;
         let heads = all_heads(&log_dir, &log, tail, &store)?;
-        let todays_from = segment::todays_from(&log_dir, log.durable().global + 1)?;
+        let current_format_from = segment::current_format_from(&log_dir, log.durable().global + 1)?;
         Ok(Self {
             log_dir,
             log,
@@ -145,7 +145,7 @@ impl DiskJournal {
             incarnation,
             id,
             replay_from,
-            todays_from,
+            current_format_from,
             staged: HashMap::new(),
             _lock: lock,
         })
@@ -175,7 +175,7 @@ impl DiskJournal {
         Ok(())
     }
 
-    fn replay_from_log(&self, head: &Head, from: u64, each: Each<'_>) -> Result<(), JournalError> {
+    fn replay_from_log(&self, head: &Head, from: u64, each: RecordVisitor<'_>) -> Result<(), JournalError> {
         let mut scan = Scanner::new(self.log_dir.clone(), head.first).until(self.log.durable().end);
         let mut next = 1;
         while next <= head.last_seq && scan.advance()? {
@@ -196,7 +196,7 @@ impl DiskJournal {
         Ok(())
     }
 
-    fn tell_store(&mut self) {
+    fn notify_store(&mut self) {
         self.store.follow(self.log.durable());
         if !self.store.is_wanted() && self.needs_store() {
             self.store.want();
@@ -216,7 +216,7 @@ impl DiskJournal {
 
     fn wants_log(&self, head: &Head) -> bool {
         // The store has records as they stand in the log, and only the log says in which format that is.
-        if head.first_global < self.todays_from {
+        if head.first_global < self.current_format_from {
             return true;
         }
         let span = self.log.durable().global.saturating_sub(head.first_global);
@@ -228,7 +228,7 @@ impl DiskJournal {
     }
 }
 
-type Each<'a> = &'a mut dyn FnMut(Record) -> ControlFlow<()>;
+type RecordVisitor<'a> = &'a mut dyn FnMut(Record) -> ControlFlow<()>;
 
 impl Journal for DiskJournal {
     fn append(&mut self, events: &[NewEvent]) -> Result<(), JournalError> {
@@ -240,7 +240,7 @@ impl Journal for DiskJournal {
         for (event, (global, at)) in events.iter().zip(places) {
             self.heads.advance(event, global, at);
         }
-        self.tell_store();
+        self.notify_store();
         if let Some(tail) = &self.tail {
             tail.send_replace(self.log.durable());
         }
@@ -251,7 +251,7 @@ impl Journal for DiskJournal {
         Ok(self.heads.sorted())
     }
 
-    fn replay(&mut self, run: RunId, each: Each<'_>) -> Result<(), JournalError> {
+    fn replay(&mut self, run: RunId, each: RecordVisitor<'_>) -> Result<(), JournalError> {
         let Some(head) = self.heads.get(run).copied() else { return Ok(()) };
         if self.wants_log(&head) {
             return self.replay_from_log(&head, 1, each);
@@ -290,7 +290,7 @@ impl Journal for DiskJournal {
 }
 
 /// The heads of all runs: from the last segment, and for those before it from the store, or else from the log itself.
-fn all_heads(log_dir: &Path, log: &Log, tail: Heads, store: &Store) -> Result<Heads, JournalError> {
+fn all_heads(log_dir: &Path, log: &Log, tail: Heads, store: &DerivedStore) -> Result<Heads, JournalError> {
     let durable = log.durable();
     if tail.complete(durable.global) {
         return Ok(tail);

@@ -86,14 +86,14 @@ impl FrameHeader {
 
     /// Reads the fields from their places in [`Layout`]; the codec would take as long as the checksum.
     #[inline]
-    fn decode(bytes: &[u8]) -> Result<Self, Checked> {
+    fn decode(bytes: &[u8]) -> Result<Self, FrameCheck> {
         let (global, seq, commit) = (le_u64(bytes, 8), le_u64(bytes, 32), le_u64(bytes, 48));
         let (flags, codec, reserved) = (bytes[60], bytes[61], u16::from_le_bytes(field(bytes, 62)));
         let (Some((last_of_commit, ends_run)), CODEC_JSON, 0) = (Self::read_flags(flags), codec, reserved) else {
-            return Err(Checked::Newer { global, detail: format!("flags {flags}, codec {codec} and reserved {reserved}") });
+            return Err(FrameCheck::Newer { global, detail: format!("flags {flags}, codec {codec} and reserved {reserved}") });
         };
         if [global, seq, commit].contains(&u64::MAX) {
-            return Err(Checked::Bad("its number is out of range".to_owned()));
+            return Err(FrameCheck::Bad("its number is out of range".to_owned()));
         }
         Ok(Self {
             length: le_u32(bytes, 0),
@@ -111,7 +111,7 @@ impl FrameHeader {
 }
 
 /// What stands at the beginning of some bytes.
-pub(crate) enum Checked {
+pub(crate) enum FrameCheck {
     /// A record that is whole and has its checksum.
     Whole(FrameHeader),
     /// Too few bytes for the record; it needs so many.
@@ -129,38 +129,38 @@ pub(crate) enum Checked {
 
 /// Looks for a record at the beginning of `bytes`.
 #[inline]
-pub(crate) fn check(bytes: &[u8]) -> Checked {
+pub(crate) fn check(bytes: &[u8]) -> FrameCheck {
     let Some(header) = bytes.get(..FRAME_HEADER_BYTES) else {
-        return Checked::Short(FRAME_HEADER_BYTES);
+        return FrameCheck::Short(FRAME_HEADER_BYTES);
     };
     let length = le_u32(header, 0) as usize;
     if length > MAX_PAYLOAD_BYTES {
-        return Checked::Bad(format!("its length is {length} bytes, over the limit of {MAX_PAYLOAD_BYTES}"));
+        return FrameCheck::Bad(format!("its length is {length} bytes, over the limit of {MAX_PAYLOAD_BYTES}"));
     }
     let Some(frame) = bytes.get(..FRAME_HEADER_BYTES + length) else {
-        return Checked::Short(FRAME_HEADER_BYTES + length);
+        return FrameCheck::Short(FRAME_HEADER_BYTES + length);
     };
     if checksum(frame) != le_u32(frame, CRC_AT.start) {
-        return Checked::Bad("its checksum does not match".to_owned());
+        return FrameCheck::Bad("its checksum does not match".to_owned());
     }
     match FrameHeader::decode(header) {
-        Ok(header) => Checked::Whole(header),
+        Ok(header) => FrameCheck::Whole(header),
         Err(other) => other,
     }
 }
 
 /// What the bytes of a record's header say, before its checksum is known to be right.
-pub(crate) struct Glimpse {
+pub(crate) struct UncheckedHeader {
     pub(crate) global: u64,
     pub(crate) commit: u64,
 }
 
 /// A look at what may be a header; `None` if it is none, whatever its checksum.
-pub(crate) fn glimpse(bytes: &[u8]) -> Option<Glimpse> {
+pub(crate) fn peek(bytes: &[u8]) -> Option<UncheckedHeader> {
     let header = bytes.get(..FRAME_HEADER_BYTES)?;
     let possible =
         header[61] == CODEC_JSON && header[62] == 0 && header[63] == 0 && le_u32(header, 0) as usize <= MAX_PAYLOAD_BYTES;
-    possible.then(|| Glimpse { global: le_u64(header, 8), commit: le_u64(header, 48) })
+    possible.then(|| UncheckedHeader { global: le_u64(header, 8), commit: le_u64(header, 48) })
 }
 
 /// BLAKE3 of a whole record.
@@ -198,7 +198,7 @@ pub(crate) fn record(header: &FrameHeader, frame: &[u8], format: JournalFormat) 
 pub(crate) fn event(payload: &[u8], format: JournalFormat) -> Result<Event, DecodeFailure> {
     // Checked once as a whole, so that serde_json need not check each string.
     let text = std::str::from_utf8(payload).map_err(|error| DecodeFailure::Malformed(error.to_string()))?;
-    let text = upcast::raised(text, format).map_err(DecodeFailure::Malformed)?;
+    let text = upcast::upcast(text, format).map_err(DecodeFailure::Malformed)?;
     if let Some(event) = step::event(&text) {
         return Ok(event);
     }

@@ -10,13 +10,13 @@ use super::JournalError;
 
 /// The directory that was the log at some moment.
 #[derive(Clone, Debug)]
-pub(super) struct Generation {
+pub(super) struct LogGeneration {
     identity: Option<(u64, u64)>,
     /// While it is open, no other directory gets its inode number.
     _open: Option<Arc<File>>,
 }
 
-impl Generation {
+impl LogGeneration {
     pub(super) fn of(log_dir: &Path) -> Self {
         let open = File::open(log_dir).ok();
         let found = open.as_ref().map_or_else(|| fs::metadata(log_dir), File::metadata);
@@ -40,7 +40,7 @@ impl Generation {
 /// Repeats `read` until the log was not replaced while it ran.
 pub(super) fn undisturbed<T>(log_dir: &Path, mut read: impl FnMut() -> T) -> T {
     loop {
-        let generation = Generation::of(log_dir);
+        let generation = LogGeneration::of(log_dir);
         let found = read();
         if !generation.is_replaced(log_dir) {
             return found;

@@ -26,7 +26,7 @@ pub(crate) struct Log {
     end: Position,
     /// Whether the segment at hand is of an older format, so that nothing may go into it.
     outdated: bool,
-    next: Next,
+    next: NextRecord,
     buffer: Vec<u8>,
     offsets: Vec<usize>,
     poison: Option<(io::ErrorKind, String)>,
@@ -34,14 +34,14 @@ pub(crate) struct Log {
 
 /// What the next record will carry.
 #[derive(Clone, Copy)]
-struct Next {
+struct NextRecord {
     global: u64,
     commit: u64,
     prev: RecordHash,
 }
 
 /// What opening the log found.
-pub(crate) struct Opened {
+pub(crate) struct OpenedLog {
     pub(crate) log: Log,
     /// The runs that have records in the last segment.
     pub(crate) heads: Heads,
@@ -62,7 +62,7 @@ pub(crate) struct Durable {
 
 impl Log {
     /// Opens the log, or creates it, and cuts off what a crash left half-written.
-    pub(crate) fn open(log_dir: PathBuf, media: Arc<dyn Media>, segment_bytes: u64) -> Result<Opened, JournalError> {
+    pub(crate) fn open(log_dir: PathBuf, media: Arc<dyn Media>, segment_bytes: u64) -> Result<OpenedLog, JournalError> {
         Self::open_with(log_dir, media, segment_bytes, None)
     }
 
@@ -72,7 +72,7 @@ impl Log {
         media: Arc<dyn Media>,
         segment_bytes: u64,
         seen: Option<Tail>,
-    ) -> Result<Opened, JournalError> {
+    ) -> Result<OpenedLog, JournalError> {
         let segments = segment::list(&log_dir)?;
         if let Some((gap, _)) = (1..).zip(&segments).find(|(want, have)| want != *have) {
             return Err(JournalError::Corrupt {
@@ -96,7 +96,7 @@ impl Log {
             media.remove(&path).map_err(|e| JournalError::io("removing", &path, e))?;
             media.sync_dir(&log_dir).map_err(|source| JournalError::SyncFailed { path: log_dir.clone(), source })?;
             if last == 1 {
-                return Self::create(log_dir, media, segment_bytes).map(|opened| Opened { cut, ..opened });
+                return Self::create(log_dir, media, segment_bytes).map(|opened| OpenedLog { cut, ..opened });
             }
             tail = Tail::read(log_dir.clone(), last - 1)?;
             if let (Some(RecoveryNote::TailCut { last_good, .. }), Some(next)) = (&mut cut, tail.scan.expected().0) {
@@ -131,11 +131,11 @@ impl Log {
             poison: None,
         };
         let incarnation = last_incarnation(&log_dir, &tail)?;
-        Ok(Opened { log, heads: tail.heads, incarnation, cut })
+        Ok(OpenedLog { log, heads: tail.heads, incarnation, cut })
     }
 
-    fn create(log_dir: PathBuf, media: Arc<dyn Media>, segment_bytes: u64) -> Result<Opened, JournalError> {
-        let next = Next { global: 1, commit: 1, prev: [0; 32] };
+    fn create(log_dir: PathBuf, media: Arc<dyn Media>, segment_bytes: u64) -> Result<OpenedLog, JournalError> {
+        let next = NextRecord { global: 1, commit: 1, prev: [0; 32] };
         let (file, end) = create_segment(&log_dir, media.as_ref(), 1, next)?;
         let log = Self {
             dir: log_dir,
@@ -150,7 +150,7 @@ impl Log {
             offsets: Vec::new(),
             poison: None,
         };
-        Ok(Opened { log, heads: Heads::default(), incarnation: 0, cut: None })
+        Ok(OpenedLog { log, heads: Heads::default(), incarnation: 0, cut: None })
     }
 
     /// Sets which start of a worker the records are marked with.
@@ -198,7 +198,7 @@ impl Log {
     }
 
     /// Fills the buffer with the commit's records; nothing is written yet.
-    fn encode(&mut self, events: &[NewEvent]) -> Result<Next, JournalError> {
+    fn encode(&mut self, events: &[NewEvent]) -> Result<NextRecord, JournalError> {
         self.buffer.clear();
         self.offsets.clear();
         let mut next = self.next;
@@ -225,7 +225,7 @@ impl Log {
             };
             header.seal(&mut self.buffer[begin..]).map_err(|e| self.encoding(io::Error::other(e)))?;
             self.offsets.push(begin);
-            next = Next { global: next.global + 1, commit: header.next_commit(), prev: frame::hash(&self.buffer[begin..]) };
+            next = NextRecord { global: next.global + 1, commit: header.next_commit(), prev: frame::hash(&self.buffer[begin..]) };
         }
         Ok(next)
     }
@@ -269,7 +269,7 @@ fn create_segment(
     log_dir: &Path,
     media: &dyn Media,
     segment: u64,
-    next: Next,
+    next: NextRecord,
 ) -> Result<(Box<dyn MediaFile>, Position), JournalError> {
     let path = segment::path(log_dir, segment);
     let format = JournalFormat::CURRENT;
@@ -346,13 +346,13 @@ impl Tail {
         Ok(bytes)
     }
 
-    fn next(&self) -> Result<Next, JournalError> {
+    fn next(&self) -> Result<NextRecord, JournalError> {
         let (global, commit) = self.scan.expected();
         let last = match self.last {
             Some((at, _)) => scan::record_at(self.log_dir.clone(), at)?.map(|(_, hash)| hash),
             None => self.scan.chain_head(),
         };
-        Ok(Next { global: global.unwrap_or(1), commit: commit.unwrap_or(1), prev: last.unwrap_or_default() })
+        Ok(NextRecord { global: global.unwrap_or(1), commit: commit.unwrap_or(1), prev: last.unwrap_or_default() })
     }
 
     fn cut(&self) -> Option<RecoveryNote> {

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::generation::{Generation, undisturbed};
+use super::generation::{LogGeneration, undisturbed};
 use super::heads::Heads;
 use super::scan::Scanner;
 use super::segment::{self, Position};
@@ -14,7 +14,7 @@ use crate::ids::RunId;
 #[derive(Clone, Debug)]
 pub struct JournalReader {
     log_dir: PathBuf,
-    opened: Generation,
+    opened: LogGeneration,
 }
 
 /// The runs that could be read, and what stopped the reading.
@@ -38,7 +38,7 @@ impl JournalReader {
             return Err(JournalError::Missing { path: dir.to_owned() });
         }
         segment::refuse_newer(&log_dir)?;
-        Ok(Self { opened: Generation::of(&log_dir), log_dir })
+        Ok(Self { opened: LogGeneration::of(&log_dir), log_dir })
     }
 
     /// All records, oldest first.
@@ -48,7 +48,7 @@ impl JournalReader {
 
     /// Walks over the records as they stand in the log, from the first one on.
     pub(crate) fn scan(&self) -> Scanner {
-        Scanner::new(self.log_dir.clone(), Position::START).within(Generation::of(&self.log_dir))
+        Scanner::new(self.log_dir.clone(), Position::START).within(LogGeneration::of(&self.log_dir))
     }
 
     /// The records from a place on that [`Records::position`] gave.

@@ -14,7 +14,7 @@ use super::frame::{FRAME_HEADER_BYTES, FrameHeader};
 use super::heads::Heads;
 use super::lock::{self, WorkerLock};
 use super::log::Log;
-use super::salvage::{Found, Search};
+use super::salvage::{SalvageScanner, SalvagedRecord};
 use super::segment::{self, SEGMENT_HEADER_BYTES, SegmentHeader, read_at};
 use super::verify::{Damage, VerifyReport, verified_heads, verify};
 use super::{JournalError, JournalOptions};
@@ -35,7 +35,7 @@ pub enum Examined {
     Damaged(Repair),
 }
 
-/// A damaged journal with its lock in hand. Nothing is changed until [`Repair::carry_out`].
+/// A damaged journal with its lock in hand. Nothing is changed until [`Repair::apply`].
 #[must_use]
 pub struct Repair {
     dir: PathBuf,
@@ -107,11 +107,11 @@ impl Repair {
     /// or may have, so that none goes on before a person has compared it with its cluster.
     ///
     /// `asked_by` stands in the pauses' reason. After an error or a crash the log is either as it was or repaired.
-    pub fn carry_out(self, asked_by: &str, now: Timestamp) -> Result<Repaired, JournalError> {
-        self.carry_out_with(&mut RealDirectories, asked_by, now)
+    pub fn apply(self, asked_by: &str, now: Timestamp) -> Result<Repaired, JournalError> {
+        self.apply_with(&mut RealDirectories, asked_by, now)
     }
 
-    fn carry_out_with(self, on: &mut dyn Directories, asked_by: &str, now: Timestamp) -> Result<Repaired, JournalError> {
+    fn apply_with(self, on: &mut dyn Directories, asked_by: &str, now: Timestamp) -> Result<Repaired, JournalError> {
         let (log, staged) = (self.dir.join("log"), self.dir.join("log.repaired"));
         remove_leftovers(on, &self.dir, &staged)?;
         let moved_to = self.keep_the_rest(on, &log)?;
@@ -217,7 +217,7 @@ fn survey(log: &Path, damage: Damage, kept: u64, heads: &Heads) -> Result<Loss, 
     })?;
     // Each record raises one run's last event by one. If those that were seen account for all records, no other run lost any.
     let lost = seen.values().try_fold(0_u64, |sum, lost| sum.checked_add(lost.last_seen - lost.last_good));
-    let accounted = clean_end && lost == Some(last_record - kept) && !stands_whole(log, &damage)?;
+    let accounted = clean_end && lost == Some(last_record - kept) && !is_intact(log, &damage)?;
     let mut runs: Vec<RunLoss> = Vec::new();
     for head in heads.sorted().into_iter().filter(|head| !head.ended) {
         let (run, last_good) = (head.run, head.last_seq);
@@ -234,7 +234,7 @@ fn survey(log: &Path, damage: Damage, kept: u64, heads: &Heads) -> Result<Loss, 
 
 /// Whether what does not fit is whole: then it, or what stood before it, was put there or taken away, and what the records
 /// say of themselves accounts for nothing.
-fn stands_whole(log: &Path, damage: &Damage) -> Result<bool, JournalError> {
+fn is_intact(log: &Path, damage: &Damage) -> Result<bool, JournalError> {
     let path = log.join(&damage.segment);
     let file = match File::open(&path) {
         Ok(file) => file,
@@ -245,15 +245,15 @@ fn stands_whole(log: &Path, damage: &Damage) -> Result<bool, JournalError> {
         let mut header = [0; SEGMENT_HEADER_BYTES];
         read_at(&file, &mut header, 0).map(|got| SegmentHeader::decode(&header[..got]).is_ok())
     } else {
-        Search::new(&file, damage.offset).whole().map(|header| header.is_some())
+        SalvageScanner::new(&file, damage.offset).whole().map(|header| header.is_some())
     };
     whole.map_err(|e| JournalError::io("reading", &path, e))
 }
 
-type Each<'a> = &'a mut dyn FnMut(Found<'_>) -> Result<(), JournalError>;
+type RecordVisitor<'a> = &'a mut dyn FnMut(SalvagedRecord<'_>) -> Result<(), JournalError>;
 
 /// Hands over every whole record from the damage on that may be one behind it; answers whether the log ends in one.
-fn search_behind(log: &Path, damage: &Damage, kept: u64, each: Each<'_>) -> Result<bool, JournalError> {
+fn search_behind(log: &Path, damage: &Damage, kept: u64, each: RecordVisitor<'_>) -> Result<bool, JournalError> {
     let from = segment::number(&damage.segment).unwrap_or(1);
     let mut files = Vec::new();
     let mut bytes = 0;
@@ -269,7 +269,7 @@ fn search_behind(log: &Path, damage: &Damage, kept: u64, each: Each<'_>) -> Resu
     let mut clean_end = false;
     for (number, path, file, length) in &files {
         let begin = if *number == from { damage.offset } else { 0 };
-        let mut search = Search::new(file, begin);
+        let mut search = SalvageScanner::new(file, begin);
         clean_end = false;
         while let Some(found) =
             search.next(|seen| seen.global > kept && seen.global <= last).map_err(|e| JournalError::io("reading", path, e))?
@@ -282,7 +282,7 @@ fn search_behind(log: &Path, damage: &Damage, kept: u64, each: Each<'_>) -> Resu
 }
 
 /// One record as a line of `readable.jsonl`; what is no JSON is written as a text.
-fn write_line(file: &mut impl Write, found: &Found<'_>) -> io::Result<()> {
+fn write_line(file: &mut impl Write, found: &SalvagedRecord<'_>) -> io::Result<()> {
     let FrameHeader { global, run, seq, at, .. } = found.header;
     let payload = &found.bytes[FRAME_HEADER_BYTES..];
     let event = serde_json::from_slice(payload).unwrap_or_else(|_| Value::String(String::from_utf8_lossy(payload).into_owned()));

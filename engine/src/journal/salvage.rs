@@ -3,14 +3,14 @@
 use std::fs::File;
 use std::io;
 
-use super::frame::{self, Checked, FRAME_HEADER_BYTES, FrameHeader, Glimpse};
+use super::frame::{self, FRAME_HEADER_BYTES, FrameCheck, FrameHeader, UncheckedHeader};
 use super::segment::read_at;
 
 /// How much is read at once; a record that needs more is read whole, and none is larger than the frame's limit.
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// Walks over the whole records that stand anywhere in a segment file.
-pub(crate) struct Search<'a> {
+pub(crate) struct SalvageScanner<'a> {
     file: &'a File,
     /// The byte of the file that `buffer` begins with.
     base: u64,
@@ -22,23 +22,23 @@ pub(crate) struct Search<'a> {
 }
 
 /// A record that was found, with its bytes.
-pub(crate) struct Found<'a> {
+pub(crate) struct SalvagedRecord<'a> {
     pub(crate) header: FrameHeader,
     /// The byte of the file that it begins at.
     pub(crate) begins: u64,
     pub(crate) bytes: &'a [u8],
 }
 
-impl<'a> Search<'a> {
+impl<'a> SalvageScanner<'a> {
     /// Looks from a byte of the file on.
     pub(crate) fn new(file: &'a File, from: u64) -> Self {
         Self { file, base: from, buffer: Vec::new(), read: 0, at: 0 }
     }
 
     /// The next whole record whose header may be one that is looked for; that makes the checksum's turn rare.
-    pub(crate) fn next(&mut self, wanted: impl Fn(&Glimpse) -> bool) -> io::Result<Option<Found<'_>>> {
-        while self.have(FRAME_HEADER_BYTES)? {
-            let header = if frame::glimpse(&self.buffer[self.at..self.read]).is_some_and(|seen| wanted(&seen)) {
+    pub(crate) fn next(&mut self, wanted: impl Fn(&UncheckedHeader) -> bool) -> io::Result<Option<SalvagedRecord<'_>>> {
+        while self.fill_to(FRAME_HEADER_BYTES)? {
+            let header = if frame::peek(&self.buffer[self.at..self.read]).is_some_and(|seen| wanted(&seen)) {
                 self.whole()?
             } else {
                 None
@@ -46,7 +46,7 @@ impl<'a> Search<'a> {
             if let Some(header) = header {
                 let bytes = self.at..self.at + header.frame_bytes();
                 self.at = bytes.end;
-                return Ok(Some(Found { header, begins: self.base + bytes.start as u64, bytes: &self.buffer[bytes] }));
+                return Ok(Some(SalvagedRecord { header, begins: self.base + bytes.start as u64, bytes: &self.buffer[bytes] }));
             }
             self.at += 1;
         }
@@ -57,15 +57,15 @@ impl<'a> Search<'a> {
     pub(crate) fn whole(&mut self) -> io::Result<Option<FrameHeader>> {
         loop {
             match frame::check(&self.buffer[self.at..self.read]) {
-                Checked::Whole(header) => return Ok(Some(header)),
-                Checked::Short(need) if self.have(need)? => {}
-                Checked::Short(_) | Checked::Bad(_) | Checked::Newer { .. } => return Ok(None),
+                FrameCheck::Whole(header) => return Ok(Some(header)),
+                FrameCheck::Short(need) if self.fill_to(need)? => {}
+                FrameCheck::Short(_) | FrameCheck::Bad(_) | FrameCheck::Newer { .. } => return Ok(None),
             }
         }
     }
 
     /// Reads on until so many bytes are there from `at` on; `false` if the file ends before.
-    fn have(&mut self, need: usize) -> io::Result<bool> {
+    fn fill_to(&mut self, need: usize) -> io::Result<bool> {
         if self.read - self.at >= need {
             return Ok(true);
         }
@@ -110,9 +110,9 @@ mod tests {
     fn found(bytes: &[u8]) -> Vec<(u64, u64)> {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(bytes).unwrap();
-        let mut search = Search::new(&file, 0);
+        let mut search = SalvageScanner::new(&file, 0);
         let mut found = Vec::new();
-        while let Some(Found { header, begins, bytes }) = search.next(|seen| seen.global < 10).unwrap() {
+        while let Some(SalvagedRecord { header, begins, bytes }) = search.next(|seen| seen.global < 10).unwrap() {
             assert_eq!(bytes.len(), header.frame_bytes());
             found.push((header.global, begins));
         }

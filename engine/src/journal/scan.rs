@@ -5,9 +5,9 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use super::frame::{self, Checked, DecodeFailure, FRAME_HEADER_BYTES, FrameHeader, Glimpse, RecordHash};
-use super::generation::Generation;
-use super::salvage::Search;
+use super::frame::{self, DecodeFailure, FRAME_HEADER_BYTES, FrameCheck, FrameHeader, RecordHash, UncheckedHeader};
+use super::generation::LogGeneration;
+use super::salvage::SalvageScanner;
 use super::segment::{self, HeaderProblem, Position, SEGMENT_HEADER_BYTES, SegmentHeader, read_at};
 use super::{JournalError, JournalFormat};
 use crate::event::Record;
@@ -27,21 +27,21 @@ pub(crate) struct Scanner {
     unread: Range<usize>,
     limit: Option<Position>,
     chain: bool,
-    generation: Option<Generation>,
-    expect: Expect,
-    current: Option<Current>,
-    torn: Option<Torn>,
+    generation: Option<LogGeneration>,
+    expect: ExpectedRecord,
+    current: Option<CurrentFrame>,
+    torn: Option<TornTail>,
 }
 
 /// What the next record must carry; unknown until the first one was seen.
 #[derive(Clone, Copy, Default)]
-struct Expect {
+struct ExpectedRecord {
     global: Option<u64>,
     commit: Option<u64>,
     prev: Option<RecordHash>,
 }
 
-struct Current {
+struct CurrentFrame {
     header: FrameHeader,
     at: Position,
     bytes: Range<usize>,
@@ -49,7 +49,7 @@ struct Current {
 
 /// The end of a log whose last record is not whole.
 #[derive(Clone, Debug)]
-pub(crate) struct Torn {
+pub(crate) struct TornTail {
     /// Where the good records end.
     pub(crate) at: Position,
     /// How many bytes are behind that.
@@ -58,7 +58,7 @@ pub(crate) struct Torn {
     pub(crate) detail: String,
 }
 
-enum Next {
+enum NextFrame {
     Whole(FrameHeader),
     End,
     Bad(String),
@@ -77,7 +77,7 @@ impl Scanner {
             limit: None,
             chain: false,
             generation: None,
-            expect: if from == Position::START { Expect::start() } else { Expect::default() },
+            expect: if from == Position::START { ExpectedRecord::start() } else { ExpectedRecord::default() },
             current: None,
             torn: None,
         }
@@ -101,7 +101,7 @@ impl Scanner {
     }
 
     /// Fails rather than read from another log than this one; for those who do not hold the lock.
-    pub(super) fn within(mut self, generation: Generation) -> Self {
+    pub(super) fn within(mut self, generation: LogGeneration) -> Self {
         self.generation = Some(generation);
         self
     }
@@ -127,24 +127,24 @@ impl Scanner {
                 return Ok(false);
             }
             // Nearly always the record is in the buffer already.
-            if let Checked::Whole(header) = frame::check(&self.buffer[self.unread.clone()]) {
+            if let FrameCheck::Whole(header) = frame::check(&self.buffer[self.unread.clone()]) {
                 return self.accept(&header).map(|()| true);
             }
-            let mut next = self.look()?;
-            let sealed = !matches!(next, Next::Whole(_)) && self.has_successor()?;
+            let mut next = self.peek_frame()?;
+            let sealed = !matches!(next, NextFrame::Whole(_)) && self.has_successor()?;
             if sealed {
                 // What was appended before the successor was created is visible now.
                 self.unread = 0..0;
-                next = self.look()?;
+                next = self.peek_frame()?;
             }
             match next {
-                Next::Whole(header) => return self.accept(&header).map(|()| true),
-                Next::End if sealed => {
+                NextFrame::Whole(header) => return self.accept(&header).map(|()| true),
+                NextFrame::End if sealed => {
                     self.at = Position { segment: self.at.segment + 1, offset: 0 };
                     self.file = None;
                 }
-                Next::End => return Ok(false),
-                Next::Bad(detail) => return self.judge(sealed, detail).map(|()| false),
+                NextFrame::End => return Ok(false),
+                NextFrame::Bad(detail) => return self.classify_tail(sealed, detail).map(|()| false),
             }
         }
     }
@@ -180,7 +180,7 @@ impl Scanner {
     }
 
     /// Why the end is not clean, after `advance` said `false`.
-    pub(crate) fn torn(&self) -> Option<&Torn> {
+    pub(crate) fn torn(&self) -> Option<&TornTail> {
         self.torn.as_ref()
     }
 
@@ -265,7 +265,7 @@ impl Scanner {
                 if length > SEGMENT_HEADER_BYTES as u64 || self.has_successor()? {
                     return Err(self.damage(detail.to_owned()));
                 }
-                self.torn = Some(Torn { at: self.at, bytes: length, detail: detail.to_owned() });
+                self.torn = Some(TornTail { at: self.at, bytes: length, detail: detail.to_owned() });
                 return Ok(false);
             }
         }
@@ -286,14 +286,15 @@ impl Scanner {
         if self.at.offset > SEGMENT_HEADER_BYTES as u64 {
             return Ok(());
         }
-        let found = Expect { global: Some(header.first_global), commit: Some(header.commit), prev: Some(header.prev) };
-        self.meet(found).map_err(|what| self.damage(format!("the segment does not follow the previous one: {what}")))?;
+        let found = ExpectedRecord { global: Some(header.first_global), commit: Some(header.commit), prev: Some(header.prev) };
+        self.check_expected(found)
+            .map_err(|what| self.damage(format!("the segment does not follow the previous one: {what}")))?;
         self.expect = found;
         Ok(())
     }
 
     #[inline]
-    fn meet(&self, found: Expect) -> Result<(), String> {
+    fn check_expected(&self, found: ExpectedRecord) -> Result<(), String> {
         let unlike = |what: &str, want: Option<u64>, got: Option<u64>| match (want, got) {
             (Some(want), Some(got)) if want != got => Err(format!("found {what} {got} where {want} should be")),
             (Some(_) | None, Some(_) | None) => Ok(()),
@@ -307,21 +308,21 @@ impl Scanner {
     }
 
     /// Looks at what begins at `self.at`, reading as much as that takes.
-    fn look(&mut self) -> Result<Next, JournalError> {
+    fn peek_frame(&mut self) -> Result<NextFrame, JournalError> {
         loop {
             let bytes = &self.buffer[self.unread.clone()];
             let need = match frame::check(bytes) {
-                Checked::Whole(header) => return Ok(Next::Whole(header)),
-                Checked::Bad(detail) => return Ok(Next::Bad(detail)),
-                Checked::Newer { global, detail } => return Err(JournalError::NewerRecord { record: global, detail }),
-                Checked::Short(need) => need,
+                FrameCheck::Whole(header) => return Ok(NextFrame::Whole(header)),
+                FrameCheck::Bad(detail) => return Ok(NextFrame::Bad(detail)),
+                FrameCheck::Newer { global, detail } => return Err(JournalError::NewerRecord { record: global, detail }),
+                FrameCheck::Short(need) => need,
             };
             if self.fill(need)? {
                 continue;
             }
             return Ok(match self.unread.len() {
-                0 => Next::End,
-                left => Next::Bad(format!("it needs {need} bytes, but only {left} are left")),
+                0 => NextFrame::End,
+                left => NextFrame::Bad(format!("it needs {need} bytes, but only {left} are left")),
             });
         }
     }
@@ -351,22 +352,22 @@ impl Scanner {
 
     #[inline]
     fn accept(&mut self, header: &FrameHeader) -> Result<(), JournalError> {
-        let found = Expect { global: Some(header.global), commit: Some(header.commit), prev: Some(header.prev) };
-        self.meet(found).map_err(|what| self.damage(what))?;
+        let found = ExpectedRecord { global: Some(header.global), commit: Some(header.commit), prev: Some(header.prev) };
+        self.check_expected(found).map_err(|what| self.damage(what))?;
         let bytes = self.unread.start..self.unread.start + header.frame_bytes();
-        self.expect = Expect {
+        self.expect = ExpectedRecord {
             global: Some(header.global + 1),
             commit: Some(header.next_commit()),
             prev: self.chain.then(|| frame::hash(&self.buffer[bytes.clone()])),
         };
-        self.current = Some(Current { header: *header, at: self.at, bytes: bytes.clone() });
+        self.current = Some(CurrentFrame { header: *header, at: self.at, bytes: bytes.clone() });
         self.at.offset += bytes.len() as u64;
         self.unread.start = bytes.end;
         Ok(())
     }
 
     /// Tells a torn tail from damage: docs/journal.md, "Torn tail".
-    fn judge(&mut self, sealed: bool, detail: String) -> Result<(), JournalError> {
+    fn classify_tail(&mut self, sealed: bool, detail: String) -> Result<(), JournalError> {
         // A writer may be replacing these bytes, so they are read afresh next time.
         self.unread = 0..0;
         if sealed || self.limit.is_some() {
@@ -377,13 +378,13 @@ impl Scanner {
         let length = file.metadata().map_err(|e| JournalError::io("reading", &path, e))?.len();
         let behind = length.saturating_sub(self.at.offset);
         // No more commits can stand there than records.
-        let (commit, most) = (self.expect.commit.unwrap_or(0), behind / FRAME_HEADER_BYTES as u64 + 1);
-        let later = |seen: &Glimpse| seen.commit.checked_sub(commit).is_some_and(|ahead| ahead > 0 && ahead <= most);
-        let found = Search::new(file, self.at.offset + 1).next(later).map(|found| found.is_some());
+        let (commit, max) = (self.expect.commit.unwrap_or(0), behind / FRAME_HEADER_BYTES as u64 + 1);
+        let later = |seen: &UncheckedHeader| seen.commit.checked_sub(commit).is_some_and(|ahead| ahead > 0 && ahead <= max);
+        let found = SalvageScanner::new(file, self.at.offset + 1).next(later).map(|found| found.is_some());
         if found.map_err(|e| JournalError::io("reading", &path, e))? {
             return Err(self.damage(detail));
         }
-        self.torn = Some(Torn { at: self.at, bytes: behind, detail });
+        self.torn = Some(TornTail { at: self.at, bytes: behind, detail });
         Ok(())
     }
 }
@@ -408,7 +409,7 @@ pub(crate) fn record_number_at(log_dir: &Path, at: Position) -> u64 {
     scan.next_record()
 }
 
-impl Expect {
+impl ExpectedRecord {
     fn start() -> Self {
         Self { global: Some(1), commit: Some(1), prev: Some([0; 32]) }
     }

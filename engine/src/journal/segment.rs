@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use super::frame::RecordHash;
@@ -132,7 +133,7 @@ pub(crate) fn refuse_newer(log_dir: &Path) -> Result<(), JournalError> {
 }
 
 /// The first record from which on all stand in today's format; `next` is the one that will be appended next.
-pub(crate) fn todays_from(log_dir: &Path, next: u64) -> Result<u64, JournalError> {
+pub(crate) fn current_format_from(log_dir: &Path, next: u64) -> Result<u64, JournalError> {
     let todays = |segment| Ok(header(log_dir, segment)?.ok().filter(|header| header.format == JournalFormat::CURRENT));
     // Formats never go back: if the first one is today's, all are, and the others need not be opened.
     if JournalFormat::OLDEST == JournalFormat::CURRENT || todays(1)?.is_some() {

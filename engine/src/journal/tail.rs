@@ -31,10 +31,10 @@ impl LogTail {
     }
 
     /// The next records, as many as were asked for or as are durable, up to about so many bytes; reads files.
-    pub fn next_batch(&mut self, most: usize, bytes: usize) -> Result<Vec<Record>, JournalError> {
+    pub fn next_batch(&mut self, max: usize, bytes: usize) -> Result<Vec<Record>, JournalError> {
         self.scan.extend(self.durable.borrow_and_update().end);
         let (mut records, mut size) = (Vec::new(), 0);
-        while records.len() < most && size < bytes && self.scan.advance()? {
+        while records.len() < max && size < bytes && self.scan.advance()? {
             size += self.scan.frame().len();
             if let Some(record) = self.scan.record()? {
                 self.read_to = record.global;

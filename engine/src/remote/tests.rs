@@ -9,12 +9,12 @@ async fn gated(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
     ctx.gate(Gate::new("go", "Shall it?")).await.map(|approval| approval.by)
 }
 
-fn request(what: What) -> Request {
+fn request(what: Action) -> Request {
     Request { run: RunId::from_bytes([7; 16]), by: "ana".to_owned(), reason: None, what }
 }
 
-fn start(cluster: Option<&str>) -> What {
-    What::Start {
+fn start(cluster: Option<&str>) -> Action {
+    Action::Start {
         workflow: "gated".to_owned(),
         revision: 1,
         build: "0.1.0".to_owned(),
@@ -25,8 +25,8 @@ fn start(cluster: Option<&str>) -> What {
     }
 }
 
-fn approve(gate: &str) -> What {
-    What::Approve { gate: gate.to_owned(), in_advance: false, seen: None, plan: None }
+fn approve(gate: &str) -> Action {
+    Action::Approve { gate: gate.to_owned(), in_advance: false, seen: None, plan: None }
 }
 
 /// A worker of cluster `here` that answers in `dir`.
@@ -44,8 +44,8 @@ fn serve(dir: &Path) -> WorkerHandle {
 async fn next_event(watch: &mut Watch) -> Event {
     loop {
         match watch.next().await.expect("the connection holds").expect("the worker lives") {
-            Heard::Update(Update::Recorded(record)) => return record.event.clone(),
-            Heard::Update(Update::Progress(_) | Update::Status { .. }) | Heard::Missed(_) => {}
+            WorkerEvent::Update(Update::Recorded(record)) => return record.event.clone(),
+            WorkerEvent::Update(Update::Progress(_) | Update::Status { .. }) | WorkerEvent::Missed(_) => {}
         }
     }
 }
@@ -55,14 +55,14 @@ async fn what_is_told_is_done_refused_or_left_alone() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     serve(dir.path());
     let mut remote = Remote::connect(dir.path()).await.expect("the worker listens");
-    let other = remote.tell(request(start(Some("there")))).await;
+    let other = remote.send(request(start(Some("there")))).await;
     assert!(matches!(other, Err(RemoteError::OtherCluster { worker }) if worker == "here"));
-    let run = request(What::Cancel).run;
-    assert_eq!(remote.tell(request(approve("go"))).await.expect("it answers"), Err(Refusal::NoSuchRun { run }));
-    assert_eq!(remote.tell(request(start(Some("here")))).await.expect("it answers"), Ok(()));
-    let shut = remote.tell(request(approve("stop"))).await.expect("it answers");
+    let run = request(Action::Cancel).run;
+    assert_eq!(remote.send(request(approve("go"))).await.expect("it answers"), Err(Refusal::NoSuchRun { run }));
+    assert_eq!(remote.send(request(start(Some("here")))).await.expect("it answers"), Ok(()));
+    let shut = remote.send(request(approve("stop"))).await.expect("it answers");
     assert_eq!(shut, Err(Refusal::GateNotOpen { run, gate: "stop".to_owned(), open: vec!["go".to_owned()] }));
-    assert_eq!(remote.tell(request(approve("go"))).await.expect("it answers"), Ok(()));
+    assert_eq!(remote.send(request(approve("go"))).await.expect("it answers"), Ok(()));
     assert_eq!(remote.progress().await.expect("it answers"), Vec::new());
 }
 
@@ -72,31 +72,31 @@ async fn overrides_go_through_the_socket_and_come_back_refused_in_full() {
     let handle = serve(dir.path());
     let mut watch = Remote::connect(dir.path()).await.expect("it listens").watch().await.expect("it answers");
     let mut remote = Remote::connect(dir.path()).await.expect("the worker listens");
-    let mut tell = async |what: What| {
+    let mut tell = async |what: Action| {
         let signed = Request { reason: Some("because".to_owned()), ..request(what) };
-        remote.tell(signed).await.expect("it answers")
+        remote.send(signed).await.expect("it answers")
     };
-    let run = request(What::Cancel).run;
+    let run = request(Action::Cancel).run;
     assert_eq!(tell(start(None)).await, Ok(()));
-    assert_eq!(tell(What::Note { text: "hm".to_owned() }).await, Ok(()));
-    assert_eq!(tell(What::Pause).await, Ok(()));
-    assert_eq!(tell(What::Pause).await, Err(Refusal::AlreadyPaused { run, by: "ana".to_owned() }));
+    assert_eq!(tell(Action::Note { text: "hm".to_owned() }).await, Ok(()));
+    assert_eq!(tell(Action::Pause).await, Ok(()));
+    assert_eq!(tell(Action::Pause).await, Err(Refusal::AlreadyPaused { run, by: "ana".to_owned() }));
     let open = vec!["#0 (gate go)".to_owned()];
     let step = || "await-pool".to_owned();
-    assert_eq!(tell(What::Skip { step: step() }).await, Err(Refusal::NoSuchStep { run, step: step(), open }));
+    assert_eq!(tell(Action::Skip { step: step() }).await, Err(Refusal::NoSuchStep { run, step: step(), open }));
     let (gate, asked) = ("go".to_owned(), crate::control::text_digest("Shall it?"));
-    let approve = |seen: &str| What::Approve { gate: gate.clone(), in_advance: false, seen: Some(seen.to_owned()), plan: None };
+    let approve = |seen: &str| Action::Approve { gate: gate.clone(), in_advance: false, seen: Some(seen.to_owned()), plan: None };
     let other = Refusal::OtherText { run, gate: gate.clone(), seen: "0".repeat(16), asked: asked.clone() };
     assert_eq!(tell(approve(&"0".repeat(16))).await, Err(other));
     // The approval answers the gate, but the run ends only when it is unpaused.
     assert_eq!(tell(approve(&asked)).await, Ok(()));
-    assert_eq!(tell(What::Unpause).await, Ok(()));
-    let mut heard = Vec::new();
-    while !heard.last().is_some_and(Event::ends_run) {
-        heard.push(next_event(&mut watch).await);
+    assert_eq!(tell(Action::Unpause).await, Ok(()));
+    let mut received = Vec::new();
+    while !received.last().is_some_and(Event::ends_run) {
+        received.push(next_event(&mut watch).await);
     }
-    let kinds: Vec<bool> = heard.iter().map(|event| matches!(event, Event::RunUnpaused { .. })).collect();
-    assert_eq!(kinds.iter().rposition(|unpaused| *unpaused), Some(heard.len() - 2), "{heard:?}");
+    let kinds: Vec<bool> = received.iter().map(|event| matches!(event, Event::RunUnpaused { .. })).collect();
+    assert_eq!(kinds.iter().rposition(|unpaused| *unpaused), Some(received.len() - 2), "{received:?}");
     handle.stop();
 }
 
@@ -107,7 +107,7 @@ async fn a_watcher_hears_each_event_and_the_end() {
     let mut watch = Remote::connect(dir.path()).await.expect("it listens").watch().await.expect("it answers");
     let mut teller = Remote::connect(dir.path()).await.expect("it listens");
     for what in [start(None), approve("go")] {
-        teller.tell(request(what)).await.expect("it answers").expect("it is not refused");
+        teller.send(request(what)).await.expect("it answers").expect("it is not refused");
     }
     assert!(matches!(next_event(&mut watch).await, Event::RunStarted { .. }));
     assert!(matches!(next_event(&mut watch).await, Event::GateOpened { .. }));
@@ -143,6 +143,6 @@ async fn another_language_is_answered_not_obeyed() {
     serve(dir.path());
     let mut remote = Remote::connect(dir.path()).await.expect("the worker listens");
     remote.wire.send(&"retire").await.expect("it is sent");
-    assert!(matches!(remote.answer().await, Ok(Answer::Unreadable(_))));
+    assert!(matches!(remote.answer().await, Ok(WireResponse::Unreadable(_))));
     assert_eq!(remote.progress().await.expect("the connection still serves"), Vec::new());
 }

@@ -8,10 +8,10 @@ use crate::event::Event;
 use crate::ids::CommandId;
 use crate::json::Json;
 use crate::time::Timestamp;
-use crate::workflow::AskedActivity;
+use crate::workflow::RequestedActivity;
 
 /// Something that workflow code asked for.
-pub(crate) struct Command {
+pub(crate) struct WorkflowCommand {
     pub(crate) id: CommandId,
     pub(crate) kind: CommandKind,
     pub(crate) site: &'static Location<'static>,
@@ -19,7 +19,7 @@ pub(crate) struct Command {
 
 /// The kinds of commands.
 pub(crate) enum CommandKind {
-    Activity(AskedActivity),
+    Activity(RequestedActivity),
     Timer { due_at: Timestamp, why: Option<String>, is_deadline: bool },
     Signal { name: String },
     Gate { name: String, text: String },
@@ -46,7 +46,7 @@ impl CommandKind {
 }
 
 /// How a command ended, for the workflow.
-pub(crate) enum Outcome {
+pub(crate) enum CommandOutcome {
     Completed(Json),
     Failed(ActivityError),
     Fired,
@@ -56,7 +56,7 @@ pub(crate) enum Outcome {
     Cancelled,
 }
 
-impl Command {
+impl WorkflowCommand {
     /// One line: what, which, and where in the source.
     pub(crate) fn describe(&self) -> String {
         let (kind, name) = self.kind.label();

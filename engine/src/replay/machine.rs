@@ -14,8 +14,8 @@ use crate::origin::successor;
 use crate::oversize;
 use crate::program::Program;
 use crate::replay::mismatch::{Deviation, Mismatch, compare};
-use crate::replay::trail::Trail;
-use crate::replay::{Ahead, Command, Outcome, Scrutiny, Shared};
+use crate::replay::provenance::Provenance;
+use crate::replay::{CommandOutcome, DeterminismCheck, Lookahead, SharedReplayState, WorkflowCommand};
 use crate::state::OpenRun;
 use crate::time::Timestamp;
 use crate::workflow::{Registry, WorkflowFuture};
@@ -37,32 +37,32 @@ pub struct Step {
 /// # Errors
 /// A [`Mismatch`] when the code does not ask for what is recorded, in order: kind, name and input.
 pub fn replay(history: Vec<Record>, registry: &Registry) -> Result<Step, Mismatch> {
-    replay_with(history, registry, Scrutiny::default())
+    replay_with(history, registry, DeterminismCheck::default())
 }
 
 /// As [`replay`], as closely as asked.
 ///
 /// # Errors
 /// A [`Mismatch`], also when the code asks differently from one replay to the next and is watched for that.
-pub fn replay_with(history: Vec<Record>, registry: &Registry, scrutiny: Scrutiny) -> Result<Step, Mismatch> {
-    let mut machine = Machine::load(history, registry, scrutiny)?;
+pub fn replay_with(history: Vec<Record>, registry: &Registry, check: DeterminismCheck) -> Result<Step, Mismatch> {
+    let mut machine = ReplayMachine::load(history, registry, check)?;
     Ok(Step {
-        asked: machine.take_asked().iter().map(Command::to_event).collect(),
+        asked: machine.take_commands().iter().map(WorkflowCommand::to_event).collect(),
         ended: machine.ended.take(),
         state: machine.state.clone(),
     })
 }
 
 /// One run's workflow, polled along its history.
-pub(crate) struct Machine {
+pub(crate) struct ReplayMachine {
     pub(crate) state: OpenRun,
     pub(super) program: Program,
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<SharedReplayState>,
     future: Option<WorkflowFuture>,
     pub(super) ended: Option<WorkflowResult<Json>>,
-    trail: Trail,
+    provenance: Provenance,
     /// Led along the same records, to see whether the code asks for the same again.
-    pub(super) twin: Option<Box<Machine>>,
+    pub(super) shadow: Option<Box<ReplayMachine>>,
     sentinel: Arc<Sentinel>,
     waker: Waker,
 }
@@ -77,17 +77,17 @@ impl Wake for Sentinel {
 /// The sentinel itself and the machine's waker.
 const OWN_WAKERS: usize = 2;
 
-impl Machine {
+impl ReplayMachine {
     /// Replays a whole history.
-    pub(crate) fn load(history: impl Into<Ahead>, registry: &Registry, scrutiny: Scrutiny) -> Result<Self, Mismatch> {
+    pub(crate) fn load(history: impl Into<Lookahead>, registry: &Registry, check: DeterminismCheck) -> Result<Self, Mismatch> {
         let ahead = history.into();
         let Some(first) = ahead.next() else {
             return Err(Mismatch::unsupported("the history is empty".to_owned()));
         };
-        let begin = |is_twin| Self::begin(&first, ahead.clone(), registry, is_twin);
+        let begin = |is_shadow| Self::begin(&first, ahead.clone(), registry, is_shadow);
         let mut machine = begin(false)?;
-        if scrutiny == Scrutiny::Twice {
-            machine.accompany(begin(true)?, first.seq)?;
+        if check == DeterminismCheck::Twice {
+            machine.attach_shadow(begin(true)?, first.seq)?;
         }
         while let Some(record) = ahead.next() {
             machine.apply(record)?;
@@ -95,7 +95,7 @@ impl Machine {
         Ok(machine)
     }
 
-    fn begin(first: &Record, ahead: Ahead, registry: &Registry, is_twin: bool) -> Result<Self, Mismatch> {
+    fn begin(first: &Record, ahead: Lookahead, registry: &Registry, is_shadow: bool) -> Result<Self, Mismatch> {
         let unsupported = Mismatch::unsupported;
         let Some(state) = OpenRun::begin(first) else {
             return Err(unsupported(format!("run {:#}: its history does not begin with RunStarted", first.run)));
@@ -110,21 +110,21 @@ impl Machine {
                  has it"
             )));
         };
-        let shared = Arc::new(Shared::new(state.run, first.at, ahead, is_twin));
+        let shared = Arc::new(SharedReplayState::new(state.run, first.at, ahead, is_shadow));
         let future = (entry.make)(WorkflowContext::new(shared.clone()), &state.input).map_err(|e| {
             unsupported(format!("run {:#}: this build can't read the input of {}: {e}", state.run, state.workflow))
         })?;
         let sentinel = Arc::new(Sentinel);
         let waker = Waker::from(sentinel.clone());
-        let trail = Trail::default();
+        let provenance = Provenance::default();
         let mut machine = Self {
             state,
             program: registry.program.clone(),
             shared,
             future: Some(future),
             ended: None,
-            trail,
-            twin: None,
+            provenance,
+            shadow: None,
             sentinel,
             waker,
         };
@@ -135,15 +135,15 @@ impl Machine {
 
     /// Takes in the next record of the history, or one that the worker has just recorded.
     pub(crate) fn apply(&mut self, record: Record) -> Result<(), Mismatch> {
-        match self.twin.take() {
-            None => self.lead(record),
-            Some(twin) => self.lead_both(twin, record),
+        match self.shadow.take() {
+            None => self.apply_record(record),
+            Some(shadow) => self.apply_with_shadow(shadow, record),
         }
     }
 
     /// Takes in a record, without a look at the twin.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other events are not commands or answer nothing")]
-    pub(super) fn lead(&mut self, mut record: Record) -> Result<(), Mismatch> {
+    pub(super) fn apply_record(&mut self, mut record: Record) -> Result<(), Mismatch> {
         if let Some(command) = record.event.asked() {
             self.match_command(command, &mut record)?;
             self.state.keep(record);
@@ -159,8 +159,8 @@ impl Machine {
         }
         self.note_build(&record.event);
         match record.event {
-            Event::ActivityCompleted { command, output, .. } => self.answer(seq, at, command, Outcome::Completed(output)),
-            Event::ActivityFailed { command, error, .. } => self.answer(seq, at, command, Outcome::Failed(error)),
+            Event::ActivityCompleted { command, output, .. } => self.answer(seq, at, command, CommandOutcome::Completed(output)),
+            Event::ActivityFailed { command, error, .. } => self.answer(seq, at, command, CommandOutcome::Failed(error)),
             Event::StepSkipped { command, output, .. } | Event::StepMarkedDone { command, output, .. } => {
                 self.wake(seq, at, |shared| shared.lock().assume(command, output))
             }
@@ -168,38 +168,38 @@ impl Machine {
                 self.shared.lock().slots.entry(command).and_modify(|slot| slot.doubted_at = Some(at));
                 Ok(())
             }
-            Event::TimerFired { command } => self.answer(seq, at, command, Outcome::Fired),
+            Event::TimerFired { command } => self.answer(seq, at, command, CommandOutcome::Fired),
             Event::SignalReceived { signal, payload, .. } => self.wake(seq, at, |shared| shared.lock().signal(&signal, payload)),
             Event::GateApproved { gate, by, reason, .. } => {
-                self.wake(seq, at, |shared| shared.lock().decide(&gate, Outcome::Approved { by, reason }))
+                self.wake(seq, at, |shared| shared.lock().decide(&gate, CommandOutcome::Approved { by, reason }))
             }
             Event::GateRejected { gate, by, reason } => {
-                self.wake(seq, at, |shared| shared.lock().decide(&gate, Outcome::Rejected { by, reason }))
+                self.wake(seq, at, |shared| shared.lock().decide(&gate, CommandOutcome::Rejected { by, reason }))
             }
             _ => Ok(()),
         }
     }
 
-    /// The record of a command that was just taken with [`Machine::take_asked`].
+    /// The record of a command that was just taken with [`ReplayMachine::take_commands`].
     pub(crate) fn recorded(&mut self, record: &Record) {
         self.state.apply(record);
-        if let Some(twin) = &mut self.twin {
-            twin.recorded(record);
+        if let Some(shadow) = &mut self.shadow {
+            shadow.recorded(record);
         }
     }
 
     /// The commands that are not on record yet.
-    pub(crate) fn take_asked(&mut self) -> VecDeque<Command> {
-        if let Some(twin) = &mut self.twin {
-            twin.take_asked();
+    pub(crate) fn take_commands(&mut self) -> VecDeque<WorkflowCommand> {
+        if let Some(shadow) = &mut self.shadow {
+            shadow.take_commands();
         }
         std::mem::take(&mut self.shared.lock().asked)
     }
 
     /// How the workflow ended, once.
     pub(crate) fn take_end(&mut self) -> Option<WorkflowResult<Json>> {
-        if let Some(twin) = &mut self.twin {
-            twin.take_end();
+        if let Some(shadow) = &mut self.shadow {
+            shadow.take_end();
         }
         self.ended.take()
     }
@@ -212,7 +212,7 @@ impl Machine {
     /// The options of an open activity, as the code gives them today.
     pub(crate) fn options(&self, command: CommandId) -> Policy {
         match self.shared.lock().slots.get(&command).map(|slot| &slot.wait) {
-            Some(super::shared::Wait::Activity(options)) => *options,
+            Some(super::shared::SlotWait::Activity(options)) => *options,
             Some(_) | None => Policy::default(),
         }
     }
@@ -228,11 +228,11 @@ impl Machine {
         self.shared.lock().slots.get(&command).is_some_and(|slot| slot.is_cancelled)
     }
 
-    fn answer(&mut self, seq: u64, at: Timestamp, command: CommandId, outcome: Outcome) -> Result<(), Mismatch> {
+    fn answer(&mut self, seq: u64, at: Timestamp, command: CommandId, outcome: CommandOutcome) -> Result<(), Mismatch> {
         self.wake(seq, at, |shared| shared.lock().answer(command, outcome))
     }
 
-    fn wake(&mut self, seq: u64, at: Timestamp, change: impl FnOnce(&Shared)) -> Result<(), Mismatch> {
+    fn wake(&mut self, seq: u64, at: Timestamp, change: impl FnOnce(&SharedReplayState)) -> Result<(), Mismatch> {
         change(&self.shared);
         self.shared.lock().now = at;
         self.poll(seq)
@@ -248,7 +248,7 @@ impl Machine {
 
     fn note_build(&mut self, event: &Event) {
         if let Event::RunStarted { build, .. } | Event::RunResumed { build, .. } = event {
-            self.trail.built_by(build);
+            self.provenance.built_by(build);
         }
     }
 
@@ -260,12 +260,12 @@ impl Machine {
                 None => Ok(()),
                 Some(field) => Err((
                     Some(asked.describe()),
-                    inner.asks_later(&record.event).unwrap_or_else(|| field.in_words("recorded", "now")),
+                    inner.issues_later(&record.event).unwrap_or_else(|| field.describe("recorded", "now")),
                 )),
             },
         };
         let Err((asked, differs)) = found else {
-            let site = self.trail.passed(command, &mut record.event);
+            let site = self.provenance.passed(command, &mut record.event);
             if let Some(slot) = inner.slots.get_mut(&command) {
                 slot.recorded_at = site;
             }
@@ -273,11 +273,11 @@ impl Machine {
         };
         let asked = asked.unwrap_or_else(|| {
             let returned = if self.future.is_none() { ": the workflow has returned" } else { "" };
-            format!("nothing{returned}; {}", inner.standing())
+            format!("nothing{returned}; {}", inner.position())
         });
         let given_up = if let Event::CommandCancelled { target, .. } = &record.event { inner.slots.get(target) } else { None };
         let given_up = given_up.and_then(|slot| slot.recorded_at.as_deref());
-        let recorded = self.trail.describe(&record.event, given_up);
+        let recorded = self.provenance.describe(&record.event, given_up);
         drop(inner);
         Err(self.deviation(record.seq, &Deviation { recorded, asked, differs }))
     }
@@ -289,18 +289,18 @@ impl Machine {
         let (asked, differs) = match (inner.asked.front(), &self.ended) {
             (Some(command), _) => (command.describe(), "command: issued now, but not recorded"),
             (None, None) if self.future.is_some() => {
-                (format!("the workflow still waits; {}", inner.standing()), "end: recorded, but not reached now")
+                (format!("the workflow still waits; {}", inner.position()), "end: recorded, but not reached now")
             }
             (None, Some(Ok(_))) if !completed && record.event != oversize::run_failed() => {
-                (format!("the workflow completes; {}", inner.standing()), "end: recorded as not completed, now completed")
+                (format!("the workflow completes; {}", inner.position()), "end: recorded as not completed, now completed")
             }
             (None, Some(Err(error))) if completed => {
-                (format!("the workflow fails ({error}); {}", inner.standing()), "end: recorded as completed, now failed")
+                (format!("the workflow fails ({error}); {}", inner.position()), "end: recorded as completed, now failed")
             }
             // In the worker the end was taken before it was recorded.
             (None, None | Some(_)) => return Ok(()),
         };
-        let recorded = format!("the end of the run, {}", self.trail.after());
+        let recorded = format!("the end of the run, {}", self.provenance.after());
         drop(inner);
         Err(self.deviation(record.seq, &Deviation { recorded, asked, differs: differs.to_owned() }))
     }
@@ -349,22 +349,22 @@ impl Machine {
 
     fn foreign_wait(&self) -> Option<String> {
         if Arc::strong_count(&self.sentinel) > OWN_WAKERS {
-            let standing = self.shared.lock().standing();
-            return Some(format!("it awaits a future that is not from its context (only ctx.* may be awaited); {standing}"));
+            let position = self.shared.lock().position();
+            return Some(format!("it awaits a future that is not from its context (only ctx.* may be awaited); {position}"));
         }
         let inner = self.shared.lock();
         let answerable = inner.waits() || inner.asked.iter().any(|c| inner.slots.contains_key(&c.id));
         (!answerable).then(|| {
-            let standing = inner.standing();
+            let position = inner.position();
             format!(
                 "it is pending but waits for no command: it awaits a future that is not from its context, or one that was \
-                 already done; {standing}"
+                 already done; {position}"
             )
         })
     }
 
     fn deviation(&self, seq: u64, found: &Deviation) -> Mismatch {
-        Mismatch::deviates(self, seq, self.trail.build(), found)
+        Mismatch::deviates(self, seq, self.provenance.build(), found)
     }
 
     /// Drops the workflow's future; what it still had open is not given up by its own will.
@@ -374,7 +374,7 @@ impl Machine {
     }
 }
 
-impl Drop for Machine {
+impl Drop for ReplayMachine {
     fn drop(&mut self) {
         self.drop_future();
     }

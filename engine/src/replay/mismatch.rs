@@ -4,8 +4,8 @@ use std::fmt;
 
 use crate::event::Event;
 use crate::oversize;
-use crate::replay::Machine;
-use crate::replay::command::{Command, CommandKind};
+use crate::replay::ReplayMachine;
+use crate::replay::command::{CommandKind, WorkflowCommand};
 use crate::state::OpenRun;
 
 /// Why a history and the code do not go together; the text is complete and ready to print.
@@ -39,7 +39,7 @@ impl Mismatch {
     }
 
     /// The code asks for something else than what event `seq` records; `build` recorded it.
-    pub(crate) fn deviates(machine: &Machine, seq: u64, build: &str, found: &Deviation) -> Self {
+    pub(crate) fn deviates(machine: &ReplayMachine, seq: u64, build: &str, found: &Deviation) -> Self {
         let OpenRun { run, workflow, revision, .. } = &machine.state;
         let resume = machine.program.resume(*run);
         let Deviation { recorded, asked, differs } = found;
@@ -52,7 +52,7 @@ impl Mismatch {
     }
 
     /// The same code asked for one thing and then, led along the same events, for another.
-    pub(crate) fn unsteady(machine: &Machine, seq: u64, first: &str, again: &str, differs: &str) -> Self {
+    pub(crate) fn nondeterministic(machine: &ReplayMachine, seq: u64, first: &str, again: &str, differs: &str) -> Self {
         let OpenRun { run, workflow, revision, .. } = &machine.state;
         let resume = machine.program.resume(*run);
         let message = format!(
@@ -65,46 +65,48 @@ impl Mismatch {
 }
 
 /// The first field in which two commands differ.
-pub(crate) struct Field {
+pub(crate) struct FieldDifference {
     name: String,
     left: String,
     right: String,
 }
 
-impl Field {
+impl FieldDifference {
     /// As a sentence, with what the two sides are called.
-    pub(crate) fn in_words(&self, left: &str, right: &str) -> String {
+    pub(crate) fn describe(&self, left: &str, right: &str) -> String {
         format!("{}: {left} {}, {right} {}", self.name, self.left, self.right)
     }
 }
 
 /// `None` if the command is the one that the event records: kind, name and input.
-pub(crate) fn compare(event: &Event, command: &Command) -> Option<Field> {
+pub(crate) fn compare(event: &Event, command: &WorkflowCommand) -> Option<FieldDifference> {
     match (event, &command.kind) {
         (Event::ActivityScheduled { activity, input, class, .. }, CommandKind::Activity(asked)) => {
             let input = || {
                 let difference =
                     input.first_difference(&asked.input).filter(|_| *input != oversize::placeholder(&asked.input))?;
                 let name = if difference.path.is_empty() { "input".to_owned() } else { format!("input.{}", difference.path) };
-                Some(Field { name, left: difference.left, right: difference.right })
+                Some(FieldDifference { name, left: difference.left, right: difference.right })
             };
-            unlike("name", activity.as_str(), asked.name).or_else(|| unlike("effect class", class, &asked.class)).or_else(input)
+            differing("name", activity.as_str(), asked.name)
+                .or_else(|| differing("effect class", class, &asked.class))
+                .or_else(input)
         }
-        (Event::TimerStarted { due_at, .. }, CommandKind::Timer { due_at: asked, .. }) => unlike("due_at", due_at, asked),
-        (Event::SignalAwaited { signal, .. }, CommandKind::Signal { name }) => unlike("name", signal, name),
-        (Event::GateOpened { gate, .. }, CommandKind::Gate { name, .. }) => unlike("name", gate, name),
-        (Event::CommandCancelled { target, .. }, CommandKind::Cancel { target: asked }) => unlike("target", target, asked),
-        (Event::PatchMarked { patch, .. }, CommandKind::Patch { name }) => unlike("name", patch, name),
+        (Event::TimerStarted { due_at, .. }, CommandKind::Timer { due_at: asked, .. }) => differing("due_at", due_at, asked),
+        (Event::SignalAwaited { signal, .. }, CommandKind::Signal { name }) => differing("name", signal, name),
+        (Event::GateOpened { gate, .. }, CommandKind::Gate { name, .. }) => differing("name", gate, name),
+        (Event::CommandCancelled { target, .. }, CommandKind::Cancel { target: asked }) => differing("target", target, asked),
+        (Event::PatchMarked { patch, .. }, CommandKind::Patch { name }) => differing("name", patch, name),
         (Event::ChangeHeld { key, prior, .. }, CommandKind::Hold { key: asked, prior: now, .. }) => {
-            unlike("key", key, asked).or_else(|| unlike("prior", prior, now))
+            differing("key", key, asked).or_else(|| differing("prior", prior, now))
         }
-        (Event::ChangeGivenBack { key, .. }, CommandKind::GiveBack { key: asked }) => unlike("key", key, asked),
-        _ => unlike("kind", kind_of(event), command.kind.label().0),
+        (Event::ChangeGivenBack { key, .. }, CommandKind::GiveBack { key: asked }) => differing("key", key, asked),
+        _ => differing("kind", kind_of(event), command.kind.label().0),
     }
 }
 
-fn unlike<T: PartialEq + fmt::Display + ?Sized>(name: &str, left: &T, right: &T) -> Option<Field> {
-    (left != right).then(|| Field { name: name.to_owned(), left: left.to_string(), right: right.to_string() })
+fn differing<T: PartialEq + fmt::Display + ?Sized>(name: &str, left: &T, right: &T) -> Option<FieldDifference> {
+    (left != right).then(|| FieldDifference { name: name.to_owned(), left: left.to_string(), right: right.to_string() })
 }
 
 /// What the command that an event records is called; the same words as [`CommandKind::label`] has.

@@ -1,17 +1,17 @@
 //! Replay: from a history and a workflow function to the commands that come next. Pure: no clock, no disk, no tasks.
 
-mod ahead;
 mod command;
+mod lookahead;
 mod machine;
 mod mismatch;
+mod provenance;
+mod shadow;
 mod shared;
-mod trail;
-mod twin;
 
-pub(crate) use ahead::Ahead;
-pub(crate) use command::{Command, CommandKind, Outcome};
-pub(crate) use machine::{Machine, panic_text};
+pub(crate) use command::{CommandKind, CommandOutcome, WorkflowCommand};
+pub(crate) use lookahead::Lookahead;
+pub(crate) use machine::{ReplayMachine, panic_text};
 pub use machine::{Step, replay, replay_with};
 pub use mismatch::Mismatch;
-pub(crate) use shared::Shared;
-pub use twin::Scrutiny;
+pub use shadow::DeterminismCheck;
+pub(crate) use shared::SharedReplayState;

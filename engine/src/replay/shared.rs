@@ -12,36 +12,36 @@ use crate::json::Json;
 use crate::origin::CHILD_CANCELLED;
 use crate::replay::command::place;
 use crate::replay::mismatch::compare;
-use crate::replay::{Ahead, Command, CommandKind, Outcome};
+use crate::replay::{CommandKind, CommandOutcome, Lookahead, WorkflowCommand};
 use crate::time::Timestamp;
 
 /// Shared by the context, its futures and the machine; only one of them runs at a time, so the lock is never contended.
-pub(crate) struct Shared(Mutex<Inner>);
+pub(crate) struct SharedReplayState(Mutex<ReplayState>);
 
 #[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
-pub(crate) struct Inner {
+pub(crate) struct ReplayState {
     pub(crate) run: RunId,
     /// The time of the event that is being processed; a workflow's only clock.
     pub(crate) now: Timestamp,
     /// Asked for by the code, not yet matched with the history nor taken for recording.
-    pub(crate) asked: VecDeque<Command>,
-    pub(crate) slots: BTreeMap<CommandId, Slot>,
+    pub(crate) asked: VecDeque<WorkflowCommand>,
+    pub(crate) slots: BTreeMap<CommandId, CommandSlot>,
     pub(crate) next_command: u32,
-    last_asked: Option<LastAsked>,
+    last_asked: Option<LastCommand>,
     /// Decisions about gates that are not open yet.
-    early_decisions: BTreeMap<String, Outcome>,
+    early_decisions: BTreeMap<String, CommandOutcome>,
     pub(crate) early_signals: BTreeMap<String, VecDeque<Json>>,
     /// A cancellation that found nothing to end; the next wait takes it.
     pub(crate) cancel_undelivered: bool,
     pub(crate) is_cancelled: bool,
     /// Whether this is the second instance, which only checks the first.
-    is_twin: bool,
+    is_shadow: bool,
     /// The workflow and the input that the run continues as.
     pub(crate) continued: Option<(&'static str, Json)>,
     /// The answers to queries, or why one can't be written.
     pub(crate) published: BTreeMap<String, Result<Json, String>>,
     /// What of the history is not replayed yet.
-    ahead: Ahead,
+    ahead: Lookahead,
     patches: BTreeMap<String, bool>,
     draws: u64,
     pub(crate) status: Option<String>,
@@ -52,9 +52,9 @@ pub(crate) struct Inner {
 }
 
 /// A command that has not been answered, or whose answer has not been read.
-pub(crate) struct Slot {
-    pub(crate) answer: Option<Outcome>,
-    pub(crate) wait: Wait,
+pub(crate) struct CommandSlot {
+    pub(crate) answer: Option<CommandOutcome>,
+    pub(crate) wait: SlotWait,
     /// Where in the source the history says that it was asked for.
     pub(crate) recorded_at: Option<String>,
     /// Whether it is a step that must not happen twice.
@@ -66,23 +66,23 @@ pub(crate) struct Slot {
 }
 
 /// The command that the code asked for last.
-struct LastAsked {
+struct LastCommand {
     kind: &'static str,
     name: Cow<'static, str>,
     site: &'static Location<'static>,
 }
 
 /// What a slot waits for.
-pub(crate) enum Wait {
+pub(crate) enum SlotWait {
     Activity(Policy),
     Timer { is_deadline: bool },
     Signal(String),
     Gate(String),
 }
 
-impl Shared {
-    pub(crate) fn new(run: RunId, now: Timestamp, ahead: Ahead, is_twin: bool) -> Self {
-        Self(Mutex::new(Inner {
+impl SharedReplayState {
+    pub(crate) fn new(run: RunId, now: Timestamp, ahead: Lookahead, is_shadow: bool) -> Self {
+        Self(Mutex::new(ReplayState {
             run,
             now,
             asked: VecDeque::new(),
@@ -93,7 +93,7 @@ impl Shared {
             early_signals: BTreeMap::new(),
             cancel_undelivered: false,
             is_cancelled: false,
-            is_twin,
+            is_shadow,
             continued: None,
             published: BTreeMap::new(),
             ahead,
@@ -105,30 +105,30 @@ impl Shared {
         }))
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Inner> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, ReplayState> {
         // A panic in workflow code is caught and parks the run; the state behind it is not used again.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Inner {
+impl ReplayState {
     /// Asks for something that will be answered; `Err` is an answer at once, without a command.
-    pub(crate) fn ask(&mut self, kind: CommandKind, site: &'static Location<'static>) -> Result<CommandId, Outcome> {
+    pub(crate) fn issue(&mut self, kind: CommandKind, site: &'static Location<'static>) -> Result<CommandId, CommandOutcome> {
         if !matches!(kind, CommandKind::Timer { is_deadline: true, .. }) && std::mem::take(&mut self.cancel_undelivered) {
-            return Err(Outcome::Cancelled);
+            return Err(CommandOutcome::Cancelled);
         }
         let (wait, answer) = match &kind {
-            CommandKind::Activity(asked) => (Wait::Activity(asked.options), None),
-            CommandKind::Timer { is_deadline, .. } => (Wait::Timer { is_deadline: *is_deadline }, None),
-            CommandKind::Signal { name } => (Wait::Signal(name.clone()), self.buffered_signal(name)),
-            CommandKind::Gate { name, .. } => (Wait::Gate(name.clone()), self.early_decisions.remove(name)),
+            CommandKind::Activity(asked) => (SlotWait::Activity(asked.options), None),
+            CommandKind::Timer { is_deadline, .. } => (SlotWait::Timer { is_deadline: *is_deadline }, None),
+            CommandKind::Signal { name } => (SlotWait::Signal(name.clone()), self.buffered_signal(name)),
+            CommandKind::Gate { name, .. } => (SlotWait::Gate(name.clone()), self.early_decisions.remove(name)),
             CommandKind::Cancel { .. } | CommandKind::Patch { .. } | CommandKind::Hold { .. } | CommandKind::GiveBack { .. } => {
                 return Ok(self.mark(kind, site));
             }
         };
-        let is_once = matches!(&kind, CommandKind::Activity(asked) if asked.class.needs_probe());
+        let is_once = matches!(&kind, CommandKind::Activity(asked) if asked.class.needs_outcome_check());
         let id = self.mark(kind, site);
-        self.slots.insert(id, Slot { answer, wait, recorded_at: None, is_once, doubted_at: None, is_cancelled: false });
+        self.slots.insert(id, CommandSlot { answer, wait, recorded_at: None, is_once, doubted_at: None, is_cancelled: false });
         Ok(id)
     }
 
@@ -137,30 +137,30 @@ impl Inner {
         let id = CommandId(self.next_command);
         self.next_command += 1;
         let (of, name) = kind.label();
-        self.last_asked = Some(LastAsked { kind: of, name, site });
-        self.asked.push_back(Command { id, kind, site });
+        self.last_asked = Some(LastCommand { kind: of, name, site });
+        self.asked.push_back(WorkflowCommand { id, kind, site });
         id
     }
 
     /// Where the code stands: what it asked for last.
-    pub(crate) fn standing(&self) -> String {
+    pub(crate) fn position(&self) -> String {
         match &self.last_asked {
-            Some(LastAsked { kind, name, site }) if name.is_empty() => {
+            Some(LastCommand { kind, name, site }) if name.is_empty() => {
                 format!("its last command was a {kind} at {}", place(site))
             }
-            Some(LastAsked { kind, name, site }) => format!("its last command was {kind} {name} at {}", place(site)),
+            Some(LastCommand { kind, name, site }) => format!("its last command was {kind} {name} at {}", place(site)),
             None => "it has not issued a command yet".to_owned(),
         }
     }
 
     /// Whether the code asks for what an event records, but after something else.
-    pub(crate) fn asks_later(&self, event: &Event) -> Option<String> {
+    pub(crate) fn issues_later(&self, event: &Event) -> Option<String> {
         let later = self.asked.iter().find(|command| compare(event, command).is_none())?;
         Some(format!("order: the recorded command now comes later, at {}", place(later.site)))
     }
 
     /// Takes the answer of a command, if there is one.
-    pub(crate) fn take_answer(&mut self, id: CommandId) -> Option<Outcome> {
+    pub(crate) fn take_answer(&mut self, id: CommandId) -> Option<CommandOutcome> {
         let answer = self.slots.get_mut(&id)?.answer.take()?;
         self.slots.remove(&id);
         Some(answer)
@@ -177,22 +177,23 @@ impl Inner {
         }
     }
 
-    pub(crate) fn answer(&mut self, id: CommandId, outcome: Outcome) {
+    pub(crate) fn answer(&mut self, id: CommandId, outcome: CommandOutcome) {
         // A command that the workflow gave up has no slot any more; its answer is history and nothing else.
         let Some(slot) = self.slots.get_mut(&id) else { return };
         // A cancellation that went on to a child comes back with its end.
-        let is_back = slot.is_cancelled && matches!(&outcome, Outcome::Failed(error) if error.code == CHILD_CANCELLED);
+        let is_back = slot.is_cancelled && matches!(&outcome, CommandOutcome::Failed(error) if error.code == CHILD_CANCELLED);
         self.cancel_undelivered &= !is_back;
-        slot.answer.get_or_insert(if is_back { Outcome::Cancelled } else { outcome });
+        slot.answer.get_or_insert(if is_back { CommandOutcome::Cancelled } else { outcome });
     }
 
     /// The run was cancelled, which ended these commands.
     pub(crate) fn cancel(&mut self, ended: &[CommandId]) {
-        let is_deadline = |id| matches!(self.slots.get(id), Some(Slot { wait: Wait::Timer { is_deadline: true }, .. }));
+        let is_deadline =
+            |id| matches!(self.slots.get(id), Some(CommandSlot { wait: SlotWait::Timer { is_deadline: true }, .. }));
         self.cancel_undelivered = ended.iter().all(is_deadline);
         self.is_cancelled = true;
         for id in ended {
-            self.answer(*id, Outcome::Cancelled);
+            self.answer(*id, CommandOutcome::Cancelled);
         }
         for slot in self.slots.values_mut() {
             slot.is_cancelled = true;
@@ -201,19 +202,19 @@ impl Inner {
 
     /// A person says what came of a step.
     pub(crate) fn assume(&mut self, id: CommandId, output: Json) {
-        let timer = matches!(self.slots.get(&id).map(|slot| &slot.wait), Some(Wait::Timer { .. }));
-        self.answer(id, if timer { Outcome::Fired } else { Outcome::Completed(output) });
+        let timer = matches!(self.slots.get(&id).map(|slot| &slot.wait), Some(SlotWait::Timer { .. }));
+        self.answer(id, if timer { CommandOutcome::Fired } else { CommandOutcome::Completed(output) });
     }
 
     pub(crate) fn signal(&mut self, name: &str, payload: Json) {
-        match self.first_waiting(|wait| matches!(wait, Wait::Signal(n) if n == name)) {
-            Some(id) => self.answer(id, Outcome::Signal(payload)),
+        match self.first_waiting(|wait| matches!(wait, SlotWait::Signal(n) if n == name)) {
+            Some(id) => self.answer(id, CommandOutcome::Signal(payload)),
             None => self.early_signals.entry(name.to_owned()).or_default().push_back(payload),
         }
     }
 
-    pub(crate) fn decide(&mut self, gate: &str, decision: Outcome) {
-        match self.first_waiting(|wait| matches!(wait, Wait::Gate(n) if n == gate)) {
+    pub(crate) fn decide(&mut self, gate: &str, decision: CommandOutcome) {
+        match self.first_waiting(|wait| matches!(wait, SlotWait::Gate(n) if n == gate)) {
             Some(id) => self.answer(id, decision),
             None => drop(self.early_decisions.insert(gate.to_owned(), decision)),
         }
@@ -240,7 +241,7 @@ impl Inner {
     }
 
     pub(crate) fn is_replaying(&self) -> bool {
-        self.is_twin || self.ahead.has_command(0, |_| true)
+        self.is_shadow || self.ahead.has_command(0, |_| true)
     }
 
     /// The next sixteen bytes of the run's own deterministic randomness.
@@ -260,11 +261,11 @@ impl Inner {
         self.slots.values().any(|slot| slot.answer.is_none())
     }
 
-    fn buffered_signal(&mut self, name: &str) -> Option<Outcome> {
-        self.early_signals.get_mut(name)?.pop_front().map(Outcome::Signal)
+    fn buffered_signal(&mut self, name: &str) -> Option<CommandOutcome> {
+        self.early_signals.get_mut(name)?.pop_front().map(CommandOutcome::Signal)
     }
 
-    fn first_waiting(&self, wanted: impl Fn(&Wait) -> bool) -> Option<CommandId> {
+    fn first_waiting(&self, wanted: impl Fn(&SlotWait) -> bool) -> Option<CommandId> {
         self.slots.iter().find(|(_, slot)| slot.answer.is_none() && wanted(&slot.wait)).map(|(id, _)| *id)
     }
 }

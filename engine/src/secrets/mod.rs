@@ -12,7 +12,7 @@ use std::ops::Range;
 
 use serde_json::Value;
 
-use crate::activity::{ActivityError, Probe};
+use crate::activity::{ActivityError, OutcomeCheck};
 use crate::json::Json;
 
 /// What stands in the place of a secret.
@@ -65,7 +65,7 @@ impl Scrub for Json {
     }
 }
 
-impl Scrub for Probe<Json> {
+impl Scrub for OutcomeCheck<Json> {
     fn scrubbed(self) -> Self {
         match self {
             Self::Happened { output, evidence } => Self::Happened { output: output.scrubbed(), evidence: evidence.scrubbed() },
@@ -122,8 +122,8 @@ mod tests {
     #[test]
     fn the_evidence_of_an_outcome_check_is_scrubbed() {
         let each = |text: &str| {
-            let happened = Probe::Happened { output: Json::of(text).unwrap(), evidence: text.to_owned() };
-            let (not, unknown) = (Probe::DidNotHappen(text.to_owned()), Probe::CannotTell(text.to_owned()));
+            let happened = OutcomeCheck::Happened { output: Json::of(text).unwrap(), evidence: text.to_owned() };
+            let (not, unknown) = (OutcomeCheck::DidNotHappen(text.to_owned()), OutcomeCheck::CannotTell(text.to_owned()));
             [Ok(happened), Ok(not), Ok(unknown), Err(ActivityError::transient("away", text))]
         };
         assert_eq!(each("password=hunter2").map(Scrub::scrubbed), each("password=REDACTED"));

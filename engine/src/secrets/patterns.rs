@@ -61,11 +61,11 @@ pub(crate) fn find(text: &str) -> Vec<Range<usize>> {
     }
     let found = EACH.iter().flat_map(|pattern| pattern.captures_iter(text));
     let values = found.filter_map(|found| found.iter().flatten().last());
-    values.filter(|value| !stands_in(value.as_str())).map(|value| value.range()).collect()
+    values.filter(|value| !is_placeholder(value.as_str())).map(|value| value.range()).collect()
 }
 
 /// Whether a value only stands in for a secret: our placeholder, or what a shell replaces.
-fn stands_in(value: &str) -> bool {
+fn is_placeholder(value: &str) -> bool {
     let is_expanded = |name: &str| name.starts_with(['(', '{']) || name.chars().all(|c| c.is_ascii_uppercase() || c == '_');
     value.starts_with(REDACTED) || value.strip_prefix('$').is_some_and(is_expanded)
 }

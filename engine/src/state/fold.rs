@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::activity::Effect;
 use crate::event::{Event, ParkReason, Record};
 use crate::ids::CommandId;
-use crate::state::{HeldChange, OpenActivity, OpenCommand, OpenRun, Pause, Phase, RunEnd};
+use crate::state::{OpenActivity, OpenCommand, OpenRun, Pause, PendingRevert, Phase, RunEnd};
 use crate::time::Timestamp;
 
 impl OpenRun {
@@ -72,14 +72,14 @@ impl OpenRun {
                 a.phase = Phase::InDoubt;
             }),
             Event::ActivityProbed { command, verdict, .. } => self.with_activity(*command, |a| {
-                if *verdict == crate::event::ProbeVerdict::DidNotHappen {
+                if *verdict == crate::event::OutcomeVerdict::DidNotHappen {
                     a.phase = Phase::Cleared;
                 }
             }),
             Event::ActivityCompleted { command, .. } | Event::ActivityFailed { command, .. } | Event::TimerFired { command } => {
                 self.open.remove(command);
             }
-            Event::SignalReceived { signal, .. } => self.signal_came(signal),
+            Event::SignalReceived { signal, .. } => self.on_signal(signal),
             Event::GateApproved { gate, .. } => {
                 self.approved.insert(gate.clone());
                 self.gate_decided(gate);
@@ -118,7 +118,7 @@ impl OpenRun {
         };
         self.next_seq = record.seq + 1;
         self.last_at = record.at;
-        let activity = OpenActivity::begun(activity, class, input, summary, approval, record.at);
+        let activity = OpenActivity::scheduled(activity, class, input, summary, approval, record.at);
         self.open.insert(command, OpenCommand::Activity(activity));
     }
 
@@ -127,7 +127,7 @@ impl OpenRun {
         match &record.event {
             Event::ActivityScheduled { command, activity, class, input, summary, approval, .. } => {
                 let (name, summary, approval) = (activity.clone(), summary.clone(), approval.clone());
-                let activity = OpenActivity::begun(name, *class, input.clone(), summary, approval, record.at);
+                let activity = OpenActivity::scheduled(name, *class, input.clone(), summary, approval, record.at);
                 self.open.insert(*command, OpenCommand::Activity(activity));
             }
             Event::TimerStarted { command, due_at, .. } => {
@@ -150,7 +150,7 @@ impl OpenRun {
                 self.open.remove(target);
             }
             Event::ChangeHeld { key, text, prior, .. } => {
-                let change = HeldChange { text: text.clone(), prior: prior.clone(), since: record.at };
+                let change = PendingRevert { text: text.clone(), prior: prior.clone(), since: record.at };
                 self.held.entry(key.clone()).or_insert(change);
             }
             Event::ChangeGivenBack { key, .. } => {
@@ -166,7 +166,7 @@ impl OpenRun {
         }
     }
 
-    fn signal_came(&mut self, name: &str) {
+    fn on_signal(&mut self, name: &str) {
         match self.first_open(|c| matches!(c, OpenCommand::Signal { signal } if signal == name)) {
             Some(command) => drop(self.open.remove(&command)),
             None => *self.early_signals.entry(name.to_owned()).or_default() += 1,
@@ -185,11 +185,11 @@ impl OpenRun {
     fn cancel(&mut self) {
         self.cancelling = true;
         self.paused = None;
-        let probing = self.parked.take().is_none();
+        let checking_outcome = self.parked.take().is_none();
         self.open.retain(|_, command| match command {
             OpenCommand::Activity(activity) if activity.class != Effect::Observe => match activity.phase {
                 Phase::Began | Phase::Cleared => true,
-                Phase::InDoubt => probing,
+                Phase::InDoubt => checking_outcome,
                 Phase::RetryDue { .. } => false,
             },
             OpenCommand::Activity(_) | OpenCommand::Timer { .. } | OpenCommand::Signal { .. } | OpenCommand::Gate { .. } => false,

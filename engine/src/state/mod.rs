@@ -3,4 +3,4 @@
 mod fold;
 mod open;
 
-pub use open::{HeldChange, OpenActivity, OpenCommand, OpenRun, Pause, Phase, RunEnd};
+pub use open::{OpenActivity, OpenCommand, OpenRun, Pause, PendingRevert, Phase, RunEnd};

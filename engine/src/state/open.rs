@@ -37,7 +37,7 @@ pub struct OpenRun {
     /// Gates that a person has approved so far.
     pub approved: BTreeSet<String>,
     /// Temporary changes that are still out, by key.
-    pub held: BTreeMap<String, HeldChange>,
+    pub held: BTreeMap<String, PendingRevert>,
     /// Why it waits for a person, if it is parked.
     pub parked: Option<ParkReason>,
     /// Who wants nothing new to begin in it, if anyone does. A run can be parked as well.
@@ -100,7 +100,7 @@ pub struct OpenActivity {
 }
 
 impl OpenActivity {
-    pub(super) fn begun(
+    pub(super) fn scheduled(
         name: String,
         class: Effect,
         input: Json,
@@ -143,7 +143,7 @@ pub struct Pause {
 
 /// A temporary change that has not been given back.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HeldChange {
+pub struct PendingRevert {
     /// What is changed and how to give it back by hand.
     pub text: String,
     /// The value before.
@@ -181,23 +181,23 @@ impl OpenRun {
     }
 
     /// Whether nothing may begin until a person says so.
-    pub fn stands_still(&self) -> bool {
+    pub fn is_suspended(&self) -> bool {
         self.parked.is_some() || self.paused.is_some()
     }
 
     /// Whether nothing but a person or the outside can move this run. A timer beside a gate is the gate's deadline; a
     /// timer without a gate moves the run by itself.
-    pub fn waits_for_people(&self) -> bool {
+    pub fn needs_input(&self) -> bool {
         let (mut gates, mut timers) = (false, false);
         for open in self.open.values() {
             match open {
-                OpenCommand::Activity(_) => return self.ended.is_some() || self.stands_still(),
+                OpenCommand::Activity(_) => return self.ended.is_some() || self.is_suspended(),
                 OpenCommand::Gate { .. } => gates = true,
                 OpenCommand::Timer { .. } => timers = true,
                 OpenCommand::Signal { .. } => {}
             }
         }
-        self.ended.is_some() || self.stands_still() || (!self.open.is_empty() && (gates || !timers))
+        self.ended.is_some() || self.is_suspended() || (!self.open.is_empty() && (gates || !timers))
     }
 
     pub(super) fn first_open(&self, wanted: impl Fn(&OpenCommand) -> bool) -> Option<CommandId> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::event::{Event, ParkReason, ProbeVerdict, Record};
+use crate::event::{Event, OutcomeVerdict, ParkReason, Record};
 use crate::ids::CommandId;
 use crate::state::OpenRun;
 use crate::time::Timestamp;
@@ -155,7 +155,7 @@ impl RunView {
             Event::ActivityInDoubt { command, .. } => self.change(*command, |step| step.state = StepState::InDoubt),
             Event::ActivityProbed { command, verdict, evidence, .. } => self.change(*command, |step| {
                 step.evidence = Some(evidence.clone());
-                if *verdict == ProbeVerdict::DidNotHappen {
+                if *verdict == OutcomeVerdict::DidNotHappen {
                     step.state = StepState::Running;
                 }
             }),

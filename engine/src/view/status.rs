@@ -27,7 +27,7 @@ impl RunStatus {
             Some(RunEnd::Completed(_)) => Self::Completed,
             Some(RunEnd::Failed(_)) => Self::Failed,
             Some(RunEnd::Cancelled(_)) => Self::Cancelled,
-            None if state.stands_still() => Self::Parked,
+            None if state.is_suspended() => Self::Parked,
             None if state.open.is_empty() => Self::Running,
             None if state.open.values().any(|open| matches!(open, OpenCommand::Activity(_))) => Self::Running,
             None => Self::Waiting,

@@ -1,6 +1,6 @@
 use super::*;
 use crate::activity::{ActivityError, Effect};
-use crate::event::{Event, Event as E, ParkReason, ProbeVerdict, Record};
+use crate::event::{Event, Event as E, OutcomeVerdict, ParkReason, Record};
 use crate::ids::{CommandId, RunId};
 use crate::json::Json;
 use crate::time::Timestamp;
@@ -113,7 +113,7 @@ fn a_step_says_how_far_it_came() {
     };
     let asked = || scheduled(0, Effect::Once);
     let doubt = || E::ActivityInDoubt { command: CommandId(0), attempt: 1, reason: "the worker is gone".to_owned() };
-    let probed = |verdict| E::ActivityProbed { command: CommandId(0), attempt: 1, verdict, evidence: "boot id 7".to_owned() };
+    let checked = |verdict| E::ActivityProbed { command: CommandId(0), attempt: 1, verdict, evidence: "boot id 7".to_owned() };
     let next = || E::ActivityStarted { command: CommandId(0), attempt: 2 };
     let failed = || E::ActivityFailed { command: CommandId(0), attempt: 1, error: ActivityError::permanent("refused", "no") };
     let dropped = || E::CommandCancelled { command: CommandId(1), target: CommandId(0) };
@@ -122,8 +122,8 @@ fn a_step_says_how_far_it_came() {
     check(vec![asked(), failed()], StepState::Failed, 1);
     check(vec![asked(), dropped()], StepState::GivenUp, 1);
     check(vec![asked(), doubt()], StepState::InDoubt, 1);
-    check(vec![asked(), doubt(), probed(ProbeVerdict::CannotTell)], StepState::InDoubt, 1);
-    check(vec![asked(), doubt(), probed(ProbeVerdict::DidNotHappen), next()], StepState::Running, 2);
+    check(vec![asked(), doubt(), checked(OutcomeVerdict::CannotTell)], StepState::InDoubt, 1);
+    check(vec![asked(), doubt(), checked(OutcomeVerdict::DidNotHappen), next()], StepState::Running, 2);
     check(vec![asked(), retry(0)], StepState::RetryDue { due_at: Timestamp::from_micros(5) }, 1);
     check(vec![asked(), retry(0), next(), completed(0)], StepState::Done, 2);
     let (by, reason) = (|| "bo".to_owned(), || "why".to_owned());
@@ -142,7 +142,7 @@ fn a_step_says_how_far_it_came() {
 fn what_waits_for_people_is_told_from_what_sleeps() {
     let check = |events: Vec<Event>, expect: bool| {
         let view = fold(events);
-        assert_eq!(view.state.waits_for_people(), expect, "{:?}", view.state.open);
+        assert_eq!(view.state.needs_input(), expect, "{:?}", view.state.open);
     };
     let signal = || E::SignalAwaited { command: CommandId(5), signal: "s".to_owned(), site: "eus.rs:4".to_owned() };
     let paused = || E::RunPaused { by: "bo".to_owned(), reason: "why".to_owned() };

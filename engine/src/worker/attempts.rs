@@ -13,7 +13,7 @@ use crate::json::Json;
 use crate::oversize;
 use crate::worker::deadlines::Due;
 use crate::worker::hook::{AttemptInfo, Before};
-use crate::worker::{After, Message, Running, Worker, WorkerError};
+use crate::worker::{Message, PostCommit, RunningAttempt, Worker, WorkerError};
 use crate::workflow::{ActivityEntry, AttemptSetting, catching};
 
 /// After a stop is asked for, attempts that change the world get this long to say how they ended, which spares a probe.
@@ -47,26 +47,26 @@ impl Worker {
             let _ = sender.send(Message::AttemptEnded { run, command, number, result });
         };
         let task = tokio::spawn(attempt.instrument(span)).abort_handle();
-        self.watch_over(run, command, number, false, task);
+        self.track_attempt(run, command, number, false, task);
     }
 
     /// Looks whether the attempt in doubt took effect, once it has had its time to settle.
-    pub(super) fn start_probe(&mut self, run: RunId, command: CommandId) {
+    pub(super) fn start_outcome_check(&mut self, run: RunId, command: CommandId) {
         let Some((entry, info, input)) = self.find_attempt(run, command) else { return };
         let settles_at = self.runs[&run].machine.as_ref().and_then(|machine| machine.settles_at(command));
         if let Some(at) = settles_at.filter(|at| *at > self.now) {
-            self.await_probe(run, command, info.attempt.number);
+            self.await_outcome_check(run, command, info.attempt.number);
             return self.deadlines.insert(at, run, command, Due::ProbeRetry);
         }
         let span = self.span(&info, true);
         let setting = self.setting(info.attempt);
         let (sender, number) = (self.sender.clone(), info.attempt.number);
-        let probe = async move {
-            let result = guarded(|| (entry.probe)(&input, setting)).await;
-            let _ = sender.send(Message::ProbeEnded { run, command, number, result });
+        let outcome_check = async move {
+            let result = guarded(|| (entry.outcome_check)(&input, setting)).await;
+            let _ = sender.send(Message::OutcomeCheckEnded { run, command, number, result });
         };
-        let task = tokio::spawn(probe.instrument(span)).abort_handle();
-        self.watch_over(run, command, number, true, task);
+        let task = tokio::spawn(outcome_check.instrument(span)).abort_handle();
+        self.track_attempt(run, command, number, true, task);
     }
 
     fn find_attempt(&mut self, run: RunId, command: CommandId) -> Option<(ActivityEntry, AttemptInfo, Json)> {
@@ -86,10 +86,10 @@ impl Worker {
         Some((entry.clone(), info, input))
     }
 
-    fn span(&self, info: &AttemptInfo, probe: bool) -> tracing::Span {
+    fn span(&self, info: &AttemptInfo, outcome_check: bool) -> tracing::Span {
         let Attempt { run, number, .. } = info.attempt;
         let workflow = self.state(run).map(|state| state.workflow.as_str());
-        tracing::info_span!("step", %run, workflow, step = info.activity, attempt = number, probe)
+        tracing::info_span!("step", %run, workflow, step = info.activity, attempt = number, outcome_check)
     }
 
     fn setting(&self, attempt: Attempt) -> AttemptSetting {
@@ -101,17 +101,32 @@ impl Worker {
         AttemptSetting { attempt, clock: self.clock.clone(), progress }
     }
 
-    fn watch_over(&mut self, run: RunId, command: CommandId, number: u32, probing: bool, task: tokio::task::AbortHandle) {
+    fn track_attempt(
+        &mut self,
+        run: RunId,
+        command: CommandId,
+        number: u32,
+        checking_outcome: bool,
+        task: tokio::task::AbortHandle,
+    ) {
         let (now, speed) = (self.now, self.clock.speed());
         let Some(driven) = self.runs.get_mut(&run) else { return };
-        let options = driven.options(command, probing);
+        let options = driven.options(command, checking_outcome);
         let timeout_at = Some(now.plus(options.timeout.mul_f64(speed)));
-        let heartbeat_at = options.heartbeat.filter(|_| !probing).map(|limit| now.plus(limit.mul_f64(speed)));
+        let heartbeat_at = options.heartbeat.filter(|_| !checking_outcome).map(|limit| now.plus(limit.mul_f64(speed)));
         let earlier = driven.attempts.remove(&command);
-        let (lost_reply, probe_failures) = earlier.as_ref().map_or((false, 0), |r| (r.lost_reply, r.probe_failures));
+        let (lost_reply, check_failures) = earlier.as_ref().map_or((false, 0), |r| (r.lost_reply, r.check_failures));
         drop(earlier);
-        let running =
-            Running { number, probing, lost_reply, probe_failures, task: Some(task), begun_at: now, timeout_at, heartbeat_at };
+        let running = RunningAttempt {
+            number,
+            checking_outcome,
+            lost_reply,
+            check_failures,
+            task: Some(task),
+            started_at: now,
+            timeout_at,
+            heartbeat_at,
+        };
         driven.attempts.insert(command, running);
         for (at, due) in [(timeout_at, Due::Timeout), (heartbeat_at, Due::Heartbeat)] {
             if let Some(at) = at {
@@ -125,8 +140,8 @@ impl Worker {
         let speed = self.clock.speed();
         let Some(driven) = self.runs.get_mut(&run) else { return };
         let limit = driven.options(command, false).timeout;
-        let Some(running) = driven.attempts.get_mut(&command).filter(|running| !running.probing) else { return };
-        let next = running.begun_at.plus(limit.mul_f64(speed));
+        let Some(running) = driven.attempts.get_mut(&command).filter(|running| !running.checking_outcome) else { return };
+        let next = running.started_at.plus(limit.mul_f64(speed));
         if let Some(before) = running.timeout_at.replace(next) {
             self.deadlines.remove(before, run, command, Due::Timeout);
         }
@@ -134,7 +149,7 @@ impl Worker {
     }
 
     /// Takes an attempt out of flight and drops its deadlines.
-    pub(super) fn land(&mut self, run: RunId, command: CommandId) -> Option<Running> {
+    pub(super) fn untrack_attempt(&mut self, run: RunId, command: CommandId) -> Option<RunningAttempt> {
         let running = self.runs.get_mut(&run)?.attempts.remove(&command)?;
         for (at, due) in [(running.timeout_at, Due::Timeout), (running.heartbeat_at, Due::Heartbeat)] {
             if let Some(at) = at {
@@ -147,12 +162,12 @@ impl Worker {
     /// A retry's time has come: the begin goes on record before the attempt is made.
     pub(super) fn begin_next_attempt(&mut self, run: RunId, command: CommandId) {
         let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else { return };
-        if state.stands_still() {
+        if state.is_suspended() {
             return;
         }
         let Some(attempt) = state.activity(command).map(|activity| activity.attempt + 1) else { return };
         self.record(run, Event::ActivityStarted { command, attempt });
-        self.after.push(After::Attempt { run, command });
+        self.after.push(PostCommit::Attempt { run, command });
     }
 
     /// Moves the end of an attempt's permitted silence.
@@ -169,13 +184,13 @@ impl Worker {
     }
 
     /// Breaks off what only waits, and gives what changes the world a moment to finish and be recorded.
-    pub(super) async fn wind_down(&mut self) -> Result<(), WorkerError> {
+    pub(super) async fn shut_down(&mut self) -> Result<(), WorkerError> {
         self.stopping = true;
         for driven in self.runs.values_mut() {
             let state = driven.machine.as_ref().map(|machine| &machine.state).or(driven.bare.as_ref());
             let changing =
                 |command: &CommandId| state.and_then(|s| s.activity(*command)).is_some_and(|a| a.class != Effect::Observe);
-            driven.attempts.retain(|command, running| !running.probing && changing(command));
+            driven.attempts.retain(|command, running| !running.checking_outcome && changing(command));
         }
         let until = self.clock.now().plus(STOP_GRACE.mul_f64(self.clock.speed()));
         while self.runs.values().any(|driven| !driven.attempts.is_empty()) {

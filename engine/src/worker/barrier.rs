@@ -2,36 +2,36 @@
 
 use crate::activity::Effect;
 use crate::ids::{CommandId, RunId};
-use crate::mirror::Barrier;
-use crate::worker::said::Said;
-use crate::worker::{After, Progress, Update, Worker};
+use crate::replica::Barrier;
+use crate::worker::progress::LastProgress;
+use crate::worker::{PostCommit, Progress, Update, Worker};
 
 impl Worker {
     /// Whether something that waits for the commit must wait for the barrier too. While a run stands still nothing begins in it.
-    pub(super) fn is_held_back(&self, after: &After) -> bool {
-        let (Some(barrier), After::Attempt { run, command }) = (&self.options.barrier, after) else { return false };
+    pub(super) fn is_blocked(&self, after: &PostCommit) -> bool {
+        let (Some(barrier), PostCommit::Attempt { run, command }) = (&self.options.barrier, after) else { return false };
         let Some(state) = self.runs.get(run).and_then(|driven| driven.state()) else { return false };
         let changes = state.activity(*command).is_some_and(|activity| activity.class != Effect::Observe);
-        changes && (state.stands_still() || !barrier.lets(*run, state.next_seq - 1))
+        changes && (state.is_suspended() || !barrier.allows(*run, state.next_seq - 1))
     }
 
     /// Lets whoever watches know what is held back and why.
-    pub(super) fn say_held_back(&mut self) {
+    pub(super) fn report_blocked(&mut self) {
         let Some(why) = self.options.barrier.as_ref().filter(|_| !self.after.is_empty()).map(Barrier::why) else { return };
-        let held_back: Vec<(RunId, CommandId)> = self.after.iter().filter_map(After::attempt).collect();
+        let held_back: Vec<(RunId, CommandId)> = self.after.iter().filter_map(PostCommit::attempt).collect();
         for (run, command) in held_back {
             let Some(driven) = self.runs.get_mut(&run) else { continue };
             if driven.progress.get(&command).is_some_and(|known| known.text == why) {
                 continue;
             }
-            driven.progress.insert(command, Said::new(why.clone(), None, self.now));
+            driven.progress.insert(command, LastProgress::new(why.clone(), None, self.now));
             let progress = Progress { run, command, text: why.clone(), at: self.now, details: None };
             self.updates.send(Update::Progress(progress));
         }
     }
 }
 
-impl After {
+impl PostCommit {
     fn attempt(&self) -> Option<(RunId, CommandId)> {
         match self {
             Self::Attempt { run, command } => Some((*run, *command)),

@@ -13,43 +13,43 @@ use crate::worker::{Metric, Worker};
 const LIMIT: Duration = Duration::from_millis(500);
 
 /// How often the watchdog looks, and from when on it takes a workflow to hang.
-const PATROL: Duration = Duration::from_secs(2);
+const WATCHDOG_INTERVAL: Duration = Duration::from_secs(2);
 
 const ADVICE: &str = "and every other run with it; move what waits or computes into a step";
 
 /// The workflow whose code runs at this moment.
 #[derive(Default)]
-pub(super) struct Busy(Mutex<Current>);
+pub(super) struct PollTracker(Mutex<CurrentPoll>);
 
 #[derive(Default)]
-struct Current {
+struct CurrentPoll {
     workflow: String,
     since: Option<(RunId, Instant)>,
 }
 
 /// The time from an event to the workflow's next wait.
-pub(super) struct Turn {
+pub(super) struct PollGuard {
     run: RunId,
     started: Instant,
     _span: EnteredSpan,
 }
 
-impl Busy {
-    pub(super) fn enter(&self, run: RunId, workflow: &str) -> Turn {
+impl PollTracker {
+    pub(super) fn enter(&self, run: RunId, workflow: &str) -> PollGuard {
         let started = Instant::now();
         let mut current = self.lock();
         workflow.clone_into(&mut current.workflow);
         current.since = Some((run, started));
-        Turn { run, started, _span: tracing::info_span!("run", %run, workflow).entered() }
+        PollGuard { run, started, _span: tracing::info_span!("run", %run, workflow).entered() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Current> {
+    fn lock(&self) -> MutexGuard<'_, CurrentPoll> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Worker {
-    pub(super) fn leave(&mut self, Turn { run, started, .. }: Turn) {
+    pub(super) fn leave(&mut self, PollGuard { run, started, .. }: PollGuard) {
         self.busy.lock().since = None;
         let duration = started.elapsed();
         if duration >= LIMIT {
@@ -66,9 +66,9 @@ impl Worker {
         let (busy, logs) = (Arc::downgrade(&self.busy), tracing::dispatcher::get_default(Clone::clone));
         let patrol = move || {
             while let Some(busy) = busy.upgrade() {
-                std::thread::sleep(PATROL);
+                std::thread::sleep(WATCHDOG_INTERVAL);
                 let mut current = busy.lock();
-                if let Some((run, _)) = current.since.take_if(|(_, since)| since.elapsed() >= PATROL) {
+                if let Some((run, _)) = current.since.take_if(|(_, since)| since.elapsed() >= WATCHDOG_INTERVAL) {
                     let say = || tracing::error!("workflow {} (run {run:#}) is blocking its thread, {ADVICE}", current.workflow);
                     tracing::dispatcher::with_default(&logs, say);
                 }

@@ -5,21 +5,21 @@ use std::collections::HashMap;
 use tokio::sync::oneshot::Sender;
 
 use crate::control::{Refusal, Request};
-use crate::embed::{Answer, Call, EngineError, Goal, Standing, Stored, history, reply, to_start};
+use crate::embed::{CallResult, ClientCall, EngineError, StoredRun, WaitResult, WaitTarget, history, reply, to_start};
 use crate::event::Event;
 use crate::ids::RunId;
 use crate::journal::JournalError;
 use crate::origin::{Lineages, NewRun};
-use crate::replay::{Machine, Scrutiny};
+use crate::replay::{DeterminismCheck, ReplayMachine};
 use crate::time::Timestamp;
 use crate::worker::Worker;
 
 /// Those who wait for an answer.
 #[derive(Default)]
 pub(super) struct Callers {
-    decided: Vec<(Answer, Sender<Answer>)>,
-    reading: Vec<(Call, Sender<Answer>)>,
-    waiting: HashMap<RunId, Vec<(Goal, Sender<Answer>)>>,
+    decided: Vec<(CallResult, Sender<CallResult>)>,
+    reading: Vec<(ClientCall, Sender<CallResult>)>,
+    waiting: HashMap<RunId, Vec<(WaitTarget, Sender<CallResult>)>>,
 }
 
 impl Callers {
@@ -27,20 +27,22 @@ impl Callers {
     pub(super) fn notice(&mut self, run: RunId, event: &Event) {
         if event.ends_run() || matches!(event, Event::RunParked { .. } | Event::GateOpened { .. }) {
             let woken = self.waiting.remove(&run).into_iter().flatten();
-            self.reading.extend(woken.map(|(goal, caller)| (Call::Wait { run, goal }, caller)));
+            self.reading.extend(woken.map(|(goal, caller)| (ClientCall::Wait { run, goal }, caller)));
         }
     }
 }
 
 impl Worker {
-    pub(super) fn on_call(&mut self, call: Call, caller: Sender<Answer>) {
+    pub(super) fn on_call(&mut self, call: ClientCall, caller: Sender<CallResult>) {
         match call {
             _ if self.stopping => self.callers.decided.push((Err(EngineError::Stopped), caller)),
-            Call::Start { .. } | Call::Tell(_) => {
+            ClientCall::Start { .. } | ClientCall::Tell(_) => {
                 let answer = self.answer(call);
                 self.callers.decided.push((answer, caller));
             }
-            Call::Wait { .. } | Call::Query { .. } | Call::Prune(_) | Call::Read(_) => self.callers.reading.push((call, caller)),
+            ClientCall::Wait { .. } | ClientCall::Query { .. } | ClientCall::Prune(_) | ClientCall::Read(_) => {
+                self.callers.reading.push((call, caller))
+            }
         }
     }
 
@@ -51,11 +53,11 @@ impl Worker {
         }
         let mut reading = std::mem::take(&mut self.callers.reading);
         // Whoever waits for a run gets its result before it is pruned.
-        reading.sort_by_key(|(call, _)| matches!(call, Call::Prune(_)));
+        reading.sort_by_key(|(call, _)| matches!(call, ClientCall::Prune(_)));
         for (call, caller) in reading {
-            if let Call::Wait { run, goal } = &call
+            if let ClientCall::Wait { run, goal } = &call
                 && let Some(state) = self.state(self.lineages.newest(*run))
-                && Standing::of(state, goal).is_none()
+                && WaitResult::of(state, goal).is_none()
             {
                 let waiting = self.callers.waiting.entry(state.run).or_default();
                 waiting.retain(|(_, caller)| !caller.is_closed());
@@ -66,25 +68,27 @@ impl Worker {
         }
     }
 
-    fn answer(&mut self, call: Call) -> Answer {
+    fn answer(&mut self, call: ClientCall) -> CallResult {
         match call {
-            Call::Start { run, new, again } => reply(&self.start(self.lineages.newest(run), new, again)?),
-            Call::Tell(request) => reply(&self.obey(&Request { run: self.lineages.newest(request.run), ..request })??),
-            Call::Wait { run, goal } => {
-                let found = self.find(self.lineages.newest(run))?.ok_or(Refusal::NoSuchRun { run })?;
-                reply(&Standing::of(&found.state, &goal))
+            ClientCall::Start { run, new, again } => reply(&self.start(self.lineages.newest(run), new, again)?),
+            ClientCall::Tell(request) => {
+                reply(&self.apply_request(&Request { run: self.lineages.newest(request.run), ..request })??)
             }
-            Call::Query { run, name } => self.query(self.lineages.newest(run), &name),
-            Call::Prune(ended_before) => self.prune(ended_before),
-            Call::Read(read) => read.answer(self.journal.as_mut(), &self.lineages),
+            ClientCall::Wait { run, goal } => {
+                let found = self.find(self.lineages.newest(run))?.ok_or(Refusal::NoSuchRun { run })?;
+                reply(&WaitResult::of(&found.state, &goal))
+            }
+            ClientCall::Query { run, name } => self.query(self.lineages.newest(run), &name),
+            ClientCall::Prune(ended_before) => self.prune(ended_before),
+            ClientCall::Read(read) => read.answer(self.journal.as_mut(), &self.lineages),
         }
     }
 
     /// A run as it stands, from memory or else from the journal.
-    pub(super) fn find(&mut self, run: RunId) -> Result<Option<Stored>, JournalError> {
+    pub(super) fn find(&mut self, run: RunId) -> Result<Option<StoredRun>, JournalError> {
         match self.runs.get(&run) {
-            Some(driven) => Ok(driven.state().map(|state| Stored { state: state.clone(), origin: driven.origin.clone() })),
-            None => Stored::read(self.journal.as_mut(), run),
+            Some(driven) => Ok(driven.state().map(|state| StoredRun { state: state.clone(), origin: driven.origin.clone() })),
+            None => StoredRun::read(self.journal.as_mut(), run),
         }
     }
 
@@ -103,18 +107,18 @@ impl Worker {
         Ok(true)
     }
 
-    fn query(&mut self, run: RunId, name: &str) -> Answer {
-        let published = |machine: &Machine| machine.shared.lock().published.get(name).cloned();
+    fn query(&mut self, run: RunId, name: &str) -> CallResult {
+        let published = |machine: &ReplayMachine| machine.shared.lock().published.get(name).cloned();
         let value = if let Some(machine) = self.runs.get(&run).and_then(|driven| driven.machine.as_ref()) {
             published(machine)
         } else {
-            let replayed = Machine::load(history(self.journal.as_mut(), run)?, &self.registry, Scrutiny::Once);
+            let replayed = ReplayMachine::load(history(self.journal.as_mut(), run)?, &self.registry, DeterminismCheck::Once);
             published(&replayed.map_err(|mismatch| EngineError::Replay(mismatch.message))?)
         };
         reply(&value.transpose().map_err(EngineError::Value)?)
     }
 
-    fn prune(&mut self, ended_before: Timestamp) -> Answer {
+    fn prune(&mut self, ended_before: Timestamp) -> CallResult {
         for run in self.ended.drain(..) {
             self.runs.remove(&run);
         }

@@ -7,13 +7,13 @@ use crate::event::{Event, NewEvent, ParkReason, Record};
 use crate::ids::{CommandId, RunId};
 use crate::journal::MAX_PAYLOAD_BYTES;
 use crate::oversize;
-use crate::replay::{Command, CommandKind, Mismatch};
+use crate::replay::{CommandKind, Mismatch, WorkflowCommand};
 use crate::state::OpenCommand;
 use crate::time::{Clock, Timestamp};
 use crate::worker::barrier;
 use crate::worker::deadlines::Due;
-use crate::worker::family::{Unstarted, without_children};
-use crate::worker::{After, Message, Metric, Until, Update, Worker, WorkerError, WorkerReport};
+use crate::worker::family::{SuccessorError, without_children};
+use crate::worker::{Message, Metric, PostCommit, Until, Update, Worker, WorkerError, WorkerReport};
 use crate::workflow_error::{WorkflowError, WorkflowResult};
 
 /// Taken in before a commit at the most, so that one turn stays short while ten thousand runs knock.
@@ -40,7 +40,7 @@ impl Worker {
             self.answer_callers();
             self.forget_ended();
         }
-        self.wind_down().await?;
+        self.shut_down().await?;
         let Self { journal, runs, foreign, .. } = self;
         let runs = runs.into_values().filter_map(|driven| driven.state().cloned()).collect();
         journal.close()?;
@@ -59,11 +59,11 @@ impl Worker {
         };
         self.now = self.clock.now();
         if let Some(message) = first {
-            self.take_in(message)?;
+            self.on_message(message)?;
         }
         for _ in 0..TURN_LIMIT {
             match self.mailbox.try_recv() {
-                Ok(message) => self.take_in(message)?,
+                Ok(message) => self.on_message(message)?,
                 Err(_) => break,
             }
         }
@@ -81,15 +81,17 @@ impl Worker {
         }
     }
 
-    fn take_in(&mut self, message: Message) -> Result<(), WorkerError> {
+    fn on_message(&mut self, message: Message) -> Result<(), WorkerError> {
         match message {
             Message::AttemptEnded { run, command, number, result } => self.on_attempt_ended(run, command, number, result),
-            Message::ProbeEnded { run, command, number, result } => self.on_probe_ended(run, command, number, result),
+            Message::OutcomeCheckEnded { run, command, number, result } => {
+                self.on_outcome_check_ended(run, command, number, result)
+            }
             Message::Progress { run, command, text, details } => self.on_progress(run, command, text, details),
             Message::Request { request, reply } => self.on_request(&request, reply)?,
             Message::Call { call, reply } => self.on_call(*call, reply),
             Message::Advance(run) => self.advance(run),
-            Message::AskProgress { reply } => self.on_ask_progress(reply),
+            Message::AskProgress { reply } => self.on_progress_request(reply),
             Message::Stop => self.stopping = true,
         }
         Ok(())
@@ -98,13 +100,13 @@ impl Worker {
     fn on_due(&mut self, run: RunId, command: CommandId, due: Due) {
         match due {
             // It is set again when a person lets the run go on.
-            Due::Timer if self.stands_still(run) => {}
+            Due::Timer if self.is_suspended(run) => {}
             Due::Timer => {
                 self.record(run, Event::TimerFired { command });
                 self.advance(run);
             }
             Due::Retry => self.begin_next_attempt(run, command),
-            Due::ProbeRetry => self.after.push(After::Probe { run, command }),
+            Due::ProbeRetry => self.after.push(PostCommit::Probe { run, command }),
             Due::Timeout => self.on_timeout(run, command, false),
             Due::Heartbeat => self.on_timeout(run, command, true),
         }
@@ -113,7 +115,7 @@ impl Worker {
     /// Makes this turn's events durable, then does what waited for that.
     pub(super) fn flush(&mut self) -> Result<(), WorkerError> {
         // Acting may need another event on record first (an activity that this build does not have parks its run).
-        while !self.batch.is_empty() || self.after.iter().any(|after| !self.is_held_back(after)) {
+        while !self.batch.is_empty() || self.after.iter().any(|after| !self.is_blocked(after)) {
             if !self.batch.is_empty() {
                 let started = Instant::now();
                 self.journal.append(&self.batch)?;
@@ -124,22 +126,22 @@ impl Worker {
                 self.now = self.clock.now();
             }
             for after in std::mem::take(&mut self.after) {
-                if self.is_held_back(&after) {
+                if self.is_blocked(&after) {
                     self.after.push(after);
                     continue;
                 }
                 match after {
-                    After::Attempt { run, command } if self.is_child(run, command) => self.start_child(run, command)?,
-                    After::Attempt { run, command } => self.start_attempt(run, command),
-                    After::Probe { run, command } => self.start_probe(run, command),
-                    After::Reply { reply, answer } => {
+                    PostCommit::Attempt { run, command } if self.is_child(run, command) => self.start_child(run, command)?,
+                    PostCommit::Attempt { run, command } => self.start_attempt(run, command),
+                    PostCommit::Probe { run, command } => self.start_outcome_check(run, command),
+                    PostCommit::Reply { reply, answer } => {
                         // Whoever asked may have gone; the event is on record all the same.
                         let _ = reply.send(answer);
                     }
                 }
             }
         }
-        self.say_held_back();
+        self.report_blocked();
         Ok(())
     }
 
@@ -212,16 +214,16 @@ impl Worker {
             if let Some(text) = machine.take_status() {
                 self.updates.send(Update::Status { run, text });
             }
-            if machine.state.stands_still() || machine.state.ended.is_some() {
+            if machine.state.is_suspended() || machine.state.ended.is_some() {
                 return;
             }
-            let asked = machine.take_asked();
+            let asked = machine.take_commands();
             let end = machine.take_end();
             if asked.is_empty() && end.is_none() {
                 return;
             }
             for command in asked {
-                if !self.ask(run, &command) {
+                if !self.record_command(run, &command) {
                     return;
                 }
             }
@@ -233,7 +235,7 @@ impl Worker {
     }
 
     /// Records one command and arranges for it; `false` when the run had to be parked instead.
-    fn ask(&mut self, run: RunId, command: &Command) -> bool {
+    fn record_command(&mut self, run: RunId, command: &WorkflowCommand) -> bool {
         if let CommandKind::Activity(asked) = &command.kind
             && asked.class == crate::activity::Effect::Irreversible
         {
@@ -258,7 +260,7 @@ impl Worker {
             return false;
         }
         match &command.kind {
-            CommandKind::Activity(_) => self.after.push(After::Attempt { run, command: command.id }),
+            CommandKind::Activity(_) => self.after.push(PostCommit::Attempt { run, command: command.id }),
             CommandKind::Timer { due_at, .. } => self.deadlines.insert(*due_at, run, command.id, Due::Timer),
             CommandKind::Cancel { target } => self.give_up(run, *target),
             CommandKind::Signal { .. }
@@ -300,8 +302,8 @@ impl Worker {
         let event = match end {
             Ok(output) => match self.start_successor(run) {
                 Ok(()) => Event::RunCompleted { output },
-                Err(Unstarted::TooLarge) => oversize::run_failed(),
-                Err(Unstarted::Journal(error)) => return self.park_broken(run, Mismatch::unsupported(error.to_string())),
+                Err(SuccessorError::TooLarge) => oversize::run_failed(),
+                Err(SuccessorError::Journal(error)) => return self.park_broken(run, Mismatch::unsupported(error.to_string())),
             },
             Err(error @ WorkflowError::Cancelled) => Event::RunCancelled { error: error.to_string() },
             Err(error) if cancelling => Event::RunCancelled { error: error.to_string() },
@@ -319,7 +321,7 @@ impl Worker {
             driven.bare = driven.machine.take().map(|machine| machine.state.clone());
         }
         self.ended.push_back(run);
-        self.tell_parent(run);
+        self.notify_parent(run);
     }
 
     /// Parks a run that this binary can't drive; only another binary can.
@@ -347,23 +349,22 @@ impl Worker {
     }
 
     /// Whether nothing may begin in a run until a person says so.
-    pub(super) fn stands_still(&self, run: RunId) -> bool {
-        self.runs.get(&run).and_then(|driven| driven.state()).is_some_and(crate::state::OpenRun::stands_still)
+    pub(super) fn is_suspended(&self, run: RunId) -> bool {
+        self.runs.get(&run).and_then(|driven| driven.state()).is_some_and(crate::state::OpenRun::is_suspended)
     }
 
     fn reached_its_end(&self) -> bool {
-        let ended = |driven: &super::Driven| {
+        let ended = |driven: &super::ActiveRun| {
             driven.state().is_none_or(|state| {
                 state.ended.is_some()
-                    || (state.stands_still() && driven.attempts.is_empty())
+                    || (state.is_suspended() && driven.attempts.is_empty())
                     || without_children(state).is_some_and(|rest| rest.open.is_empty())
             })
         };
-        let settled = |driven: &super::Driven| {
+        let settled = |driven: &super::ActiveRun| {
             driven.attempts.is_empty()
                 && driven.state().is_none_or(|state| {
-                    state.waits_for_people()
-                        || without_children(state).is_some_and(|rest| rest.open.is_empty() || rest.waits_for_people())
+                    state.needs_input() || without_children(state).is_some_and(|rest| rest.open.is_empty() || rest.needs_input())
                 })
         };
         // What is in the mailbox may begin or move a run.

@@ -5,7 +5,7 @@
 use std::ops::ControlFlow;
 
 use crate::activity::ActivityError;
-use crate::embed::Stored;
+use crate::embed::StoredRun;
 use crate::event::{Event, ParkReason};
 use crate::ids::{CommandId, RunId};
 use crate::journal::JournalError;
@@ -15,7 +15,7 @@ use crate::state::{OpenCommand, OpenRun, RunEnd};
 use crate::worker::{Message, Worker};
 
 /// Why a run's successor was not started.
-pub(super) enum Unstarted {
+pub(super) enum SuccessorError {
     TooLarge,
     Journal(JournalError),
 }
@@ -43,7 +43,7 @@ impl Worker {
                 let message = format!("run {run:#} has this key already; give each child a key of its own");
                 self.fail(parent, command, 1, ActivityError::permanent("child-exists", message));
             }
-            Some(Stored { state: OpenRun { ended: Some(end), .. }, .. }) => self.end_child_step(parent, command, end),
+            Some(StoredRun { state: OpenRun { ended: Some(end), .. }, .. }) => self.end_child_step(parent, command, end),
             Some(_) => {}
         }
         if self.runs[&parent].machine.as_ref().is_some_and(|machine| machine.is_cancelled(command)) {
@@ -81,15 +81,15 @@ impl Worker {
         let Some((run, _)) = self.child(parent, command) else { return };
         let is_ours = self.runs.get(&run).is_some_and(|driven| driven.origin.parent == Some((parent, command)));
         if is_ours && self.state(run).is_some_and(|state| state.ended.is_none() && !state.cancelling) {
-            let stood_still = self.stands_still(run);
+            let was_suspended = self.is_suspended(run);
             self.record(run, Event::CancelRequested { by: format!("run {parent}"), reason: None });
-            self.break_off_ended(run, stood_still);
+            self.abort_ended_attempts(run, was_suspended);
             self.advance_soon(run);
         }
     }
 
     /// Hands the end of a run to the step that waits for it.
-    pub(super) fn tell_parent(&mut self, run: RunId) {
+    pub(super) fn notify_parent(&mut self, run: RunId) {
         let Some((parent, command)) = self.runs[&run].origin.parent else { return };
         if self.child(parent, command).is_some_and(|(awaited, _)| awaited == run)
             && let Some(end) = self.state(run).and_then(|state| state.ended.clone())
@@ -111,7 +111,7 @@ impl Worker {
     }
 
     /// Starts the next run of one that continues as new, before the end of this one is recorded.
-    pub(super) fn start_successor(&mut self, run: RunId) -> Result<(), Unstarted> {
+    pub(super) fn start_successor(&mut self, run: RunId) -> Result<(), SuccessorError> {
         let driven = &self.runs[&run];
         let Some(machine) = &driven.machine else { return Ok(()) };
         let Some((workflow, input)) = machine.shared.lock().continued.take() else { return Ok(()) };
@@ -126,9 +126,9 @@ impl Worker {
             carried += usize::from(matches!(&record.event, Event::SignalReceived { by, .. } if *by == sender));
             ControlFlow::Continue(())
         });
-        read.map_err(Unstarted::Journal)?;
+        read.map_err(SuccessorError::Journal)?;
         if !exists && !self.create_from(run, next, new) {
-            return Err(Unstarted::TooLarge);
+            return Err(SuccessorError::TooLarge);
         }
         let signals =
             signals.into_iter().flat_map(|(name, payloads)| payloads.into_iter().map(move |payload| (name.clone(), payload)));

@@ -2,17 +2,17 @@
 
 use tokio::sync::oneshot;
 
-use crate::control::{Grounds, Refusal, Request, What, decide};
-use crate::embed::Stored;
+use crate::control::{Action, DecisionContext, Refusal, Request, decide};
+use crate::embed::StoredRun;
 use crate::event::{Event, Record};
 use crate::ids::{CommandId, RunId};
 use crate::journal::{JournalError, MAX_PAYLOAD_BYTES, OperationalNote};
 use crate::json::Json;
 use crate::origin::Origin;
-use crate::replay::Machine;
+use crate::replay::ReplayMachine;
 use crate::state::OpenRun;
-use crate::worker::said::Said;
-use crate::worker::{After, Driven, Progress, Update, Worker};
+use crate::worker::progress::LastProgress;
+use crate::worker::{ActiveRun, PostCommit, Progress, Update, Worker};
 
 impl Worker {
     pub(super) fn on_request(
@@ -20,21 +20,21 @@ impl Worker {
         request: &Request,
         reply: oneshot::Sender<Result<(), Refusal>>,
     ) -> Result<(), JournalError> {
-        let answer = self.obey(request)?;
+        let answer = self.apply_request(request)?;
         // The answer leaves after the events are on disk.
-        self.after.push(After::Reply { reply, answer });
+        self.after.push(PostCommit::Reply { reply, answer });
         Ok(())
     }
 
     /// A run that is not in memory may be in the journal: it has ended, or is another worker's.
-    pub(super) fn obey(&mut self, request: &Request) -> Result<Result<(), Refusal>, JournalError> {
-        let (run, is_start) = (request.run, matches!(request.what, What::Start { .. }));
+    pub(super) fn apply_request(&mut self, request: &Request) -> Result<Result<(), Refusal>, JournalError> {
+        let (run, is_start) = (request.run, matches!(request.what, Action::Start { .. }));
         self.awaits_first_run &= !is_start;
-        let stored = if self.runs.contains_key(&run) { None } else { Stored::read(self.journal.as_mut(), run)? };
+        let stored = if self.runs.contains_key(&run) { None } else { StoredRun::read(self.journal.as_mut(), run)? };
         Ok(match stored {
             Some(_) if is_start => Err(Refusal::RunExists { run }),
             Some(stored) if stored.state.ended.is_some() => Err(Refusal::RunEnded { run }),
-            Some(_) | None => self.obey_driven(request),
+            Some(_) | None => self.apply_to_active_run(request),
         })
     }
 
@@ -42,21 +42,21 @@ impl Worker {
         if self.fits(event) { Ok(()) } else { Err(Refusal::TooLong { what: "request".to_owned(), limit: MAX_PAYLOAD_BYTES }) }
     }
 
-    fn obey_driven(&mut self, request: &Request) -> Result<(), Refusal> {
+    fn apply_to_active_run(&mut self, request: &Request) -> Result<(), Refusal> {
         let run = request.run;
         if self.stopping {
             return Err(Refusal::NoSuchRun { run });
         }
-        if let What::Start { workflow, .. } = &request.what
+        if let Action::Start { workflow, .. } = &request.what
             && self.registry.revision(workflow).is_none()
         {
             return Err(Refusal::NoSuchWorkflow { workflow: workflow.clone() });
         }
         let state = self.runs.get(&run).and_then(|driven| driven.state());
-        let grounds = Grounds { registry: &self.registry, under_way: &|command| self.under_way(run, command) };
+        let grounds = DecisionContext { registry: &self.registry, under_way: &|command| self.under_way(run, command) };
         let events = decide(state, request, &grounds)?;
         events.iter().try_for_each(|event| self.refuse_too_large(event))?;
-        let stood_still = self.stands_still(run);
+        let was_suspended = self.is_suspended(run);
         let step = events.iter().find_map(overridden);
         for event in events {
             if matches!(event, Event::RunStarted { .. }) {
@@ -69,18 +69,18 @@ impl Worker {
             self.overrode(run, command, &request.what);
         }
         match &request.what {
-            What::Cancel => self.break_off_ended(run, stood_still),
-            What::Unpark | What::Unpause | What::Retry { .. } => self.let_go(run),
-            What::Skip { .. } | What::MarkDone { .. } if stood_still => self.let_go(run),
-            What::Start { .. }
-            | What::Signal { .. }
-            | What::Approve { .. }
-            | What::Reject { .. }
-            | What::Pause
-            | What::Skip { .. }
-            | What::MarkDone { .. }
-            | What::SetTimeout { .. }
-            | What::Note { .. } => {}
+            Action::Cancel => self.abort_ended_attempts(run, was_suspended),
+            Action::Unpark | Action::Unpause | Action::Retry { .. } => self.resume_run(run),
+            Action::Skip { .. } | Action::MarkDone { .. } if was_suspended => self.resume_run(run),
+            Action::Start { .. }
+            | Action::Signal { .. }
+            | Action::Approve { .. }
+            | Action::Reject { .. }
+            | Action::Pause
+            | Action::Skip { .. }
+            | Action::MarkDone { .. }
+            | Action::SetTimeout { .. }
+            | Action::Note { .. } => {}
         }
         self.advance(run);
         Ok(())
@@ -95,12 +95,12 @@ impl Worker {
         let first = Record { global: 0, run, seq: 1, at, event };
         let bare = OpenRun::begin(&first);
         let turn = self.busy.enter(run, bare.as_ref().map_or("", |state| &state.workflow));
-        let (machine, broken) = match Machine::load(vec![first], &self.registry, self.options.scrutiny) {
+        let (machine, broken) = match ReplayMachine::load(vec![first], &self.registry, self.options.scrutiny) {
             Ok(machine) => (Some(machine), None),
             Err(mismatch) => (None, Some(mismatch)),
         };
         let bare = if machine.is_some() { None } else { bare };
-        self.runs.insert(run, Driven::new(machine, bare, origin));
+        self.runs.insert(run, ActiveRun::new(machine, bare, origin));
         self.leave(turn);
         if let Some(mismatch) = broken {
             self.park_broken(run, mismatch);
@@ -108,8 +108,8 @@ impl Worker {
     }
 
     /// An override changed what is in flight for a step.
-    fn overrode(&mut self, run: RunId, command: CommandId, what: &What) {
-        if matches!(what, What::SetTimeout { .. }) {
+    fn overrode(&mut self, run: RunId, command: CommandId, what: &Action) {
+        if matches!(what, Action::SetTimeout { .. }) {
             self.move_timeout(run, command);
         } else {
             self.give_up(run, command);
@@ -118,32 +118,36 @@ impl Worker {
 
     /// Whether an attempt is in flight or about to be made; a probe changes nothing.
     fn under_way(&self, run: RunId, command: CommandId) -> bool {
-        let begun = self.runs.get(&run).and_then(|driven| driven.attempts.get(&command)).is_some_and(|running| !running.probing);
+        let begun =
+            self.runs.get(&run).and_then(|driven| driven.attempts.get(&command)).is_some_and(|running| !running.checking_outcome);
         begun
-            || self.after.iter().any(|after| matches!(after, After::Attempt { run: r, command: c } if (*r, *c) == (run, command)))
+            || self
+                .after
+                .iter()
+                .any(|after| matches!(after, PostCommit::Attempt { run: r, command: c } if (*r, *c) == (run, command)))
     }
 
     /// Nothing holds the run up any more, or a step of it: everything open is set in motion again.
-    fn let_go(&mut self, run: RunId) {
-        if !self.stands_still(run) {
-            self.pick_up_open(run);
+    fn resume_run(&mut self, run: RunId) {
+        if !self.is_suspended(run) {
+            self.resume_open_commands(run);
         }
     }
 
     /// A cancellation ended some commands by the fold; their attempts and deadlines go with them.
-    pub(super) fn break_off_ended(&mut self, run: RunId, stood_still: bool) {
+    pub(super) fn abort_ended_attempts(&mut self, run: RunId, was_suspended: bool) {
         let Some(driven) = self.runs.get_mut(&run) else { return };
         let open: Vec<CommandId> = driven.state().map(|state| state.open.keys().copied().collect()).unwrap_or_default();
         driven.attempts.retain(|command, _| open.contains(command));
         driven.progress.retain(|command, _| open.contains(command));
         self.deadlines.forget(run, |command| !open.contains(&command));
-        if stood_still {
-            return self.pick_up_open(run);
+        if was_suspended {
+            return self.resume_open_commands(run);
         }
         // Looking at a child again passes the cancellation on.
         for command in open {
             if self.is_child(run, command) {
-                self.after.push(After::Attempt { run, command });
+                self.after.push(PostCommit::Attempt { run, command });
             }
         }
     }
@@ -154,23 +158,23 @@ impl Worker {
         if !driven.attempts.contains_key(&command) {
             return;
         }
-        if let Some((said, is_noted)) = Said::news(driven.progress.get(&command), &text, details.as_ref(), at) {
+        if let Some((reported, is_noted)) = LastProgress::update(driven.progress.get(&command), &text, details.as_ref(), at) {
             if is_noted {
                 self.journal.note(OperationalNote { run, at, command: Some(command), text: text.clone() });
             }
-            self.updates.send(Update::Progress(Progress { run, command, text, at: said.since, details }));
-            driven.progress.insert(command, said);
+            self.updates.send(Update::Progress(Progress { run, command, text, at: reported.since, details }));
+            driven.progress.insert(command, reported);
         }
         self.extend_heartbeat(run, command);
     }
 
-    pub(super) fn on_ask_progress(&mut self, reply: oneshot::Sender<Vec<Progress>>) {
-        let of_run = |(run, driven): (&RunId, &Driven)| -> Vec<Progress> {
+    pub(super) fn on_progress_request(&mut self, reply: oneshot::Sender<Vec<Progress>>) {
+        let of_run = |(run, driven): (&RunId, &ActiveRun)| -> Vec<Progress> {
             let progress = driven.progress.iter();
             progress
-                .map(|(command, said)| {
-                    let (text, details) = (said.text.clone(), said.details.clone());
-                    Progress { run: *run, command: *command, text, at: said.since, details }
+                .map(|(command, reported)| {
+                    let (text, details) = (reported.text.clone(), reported.details.clone());
+                    Progress { run: *run, command: *command, text, at: reported.since, details }
                 })
                 .collect()
         };

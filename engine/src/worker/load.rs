@@ -8,9 +8,9 @@ use crate::event::{Event, ParkReason, Record};
 use crate::ids::{CommandId, RunId};
 use crate::journal::{Journal, JournalError, RunHead};
 use crate::origin::{CHILD, Lineages, Origin};
-use crate::replay::{Ahead, Machine};
+use crate::replay::{Lookahead, ReplayMachine};
 use crate::state::{OpenCommand, OpenRun, Phase};
-use crate::worker::{After, Driven, Worker, WorkerError};
+use crate::worker::{ActiveRun, PostCommit, Worker, WorkerError};
 
 /// From so many events on, a thread costs less than it saves.
 const LONG_HISTORY: u64 = 1_000;
@@ -19,7 +19,7 @@ const LONG_HISTORY: u64 = 1_000;
 const PART_RECORDS: usize = 256;
 
 /// How many parts a reader may be ahead of the replay: memory stays bounded, and neither waits for the other's hiccups.
-const PARTS_UNDER_WAY: usize = 4;
+const PARTS_IN_FLIGHT: usize = 4;
 
 impl Worker {
     pub(super) fn load_runs(&mut self) -> Result<(), WorkerError> {
@@ -34,7 +34,7 @@ impl Worker {
         // Only now, because a run may reach its children and its successor.
         for head in &heads {
             if self.runs.get(&head.run).is_some_and(|driven| driven.machine.is_some()) {
-                self.take_up(head.run);
+                self.resume_loaded(head.run);
             }
         }
         Ok(())
@@ -46,9 +46,9 @@ impl Worker {
         let loaded = self.with_history(head, |history| {
             origin = history.first(|first| Origin::of(&first.event))?;
             let foreign = history.first(|first| is_foreign(first, options.cluster.as_deref()))??;
-            Some((!foreign).then(|| Machine::load(history, &registry, options.scrutiny)))
+            Some((!foreign).then(|| ReplayMachine::load(history, &registry, options.scrutiny)))
         })?;
-        let driven = |machine, bare| Driven::new(machine, bare, origin);
+        let driven = |machine, bare| ActiveRun::new(machine, bare, origin);
         match loaded {
             None => {}
             Some(None) => self.foreign.push(run),
@@ -65,15 +65,15 @@ impl Worker {
     }
 
     /// Hands a run's history to its replay. A long one is read and decoded on a thread of its own, beside the replay.
-    fn with_history<T>(&mut self, head: RunHead, replay: impl FnOnce(Ahead) -> T) -> Result<T, WorkerError> {
+    fn with_history<T>(&mut self, head: RunHead, replay: impl FnOnce(Lookahead) -> T) -> Result<T, WorkerError> {
         if head.last_seq < LONG_HISTORY {
             return Ok(replay(self.history(head)?.into()));
         }
         let journal = self.journal.as_mut();
-        let (parts, arriving) = sync_channel(PARTS_UNDER_WAY);
+        let (parts, arriving) = sync_channel(PARTS_IN_FLIGHT);
         std::thread::scope(|scope| {
             let reader = scope.spawn(move || read_parts(journal, head.run, &parts));
-            let replayed = replay(Ahead::arriving(arriving));
+            let replayed = replay(Lookahead::arriving(arriving));
             reader.join().unwrap_or_else(|panic| resume_unwind(panic))?;
             Ok(replayed)
         })
@@ -89,14 +89,14 @@ impl Worker {
     }
 
     /// Records that this worker has the run now, and goes on from where it stands.
-    fn take_up(&mut self, run: RunId) {
+    fn resume_loaded(&mut self, run: RunId) {
         let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else { return };
         let replayable_now = matches!(state.parked, Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. }));
         if replayable_now {
             let reason = Some(format!("this version of {} can replay the run", self.registry.program.name()));
             self.record(run, Event::RunUnparked { by: self.registry.program.name().to_owned(), reason });
         }
-        if self.stands_still(run) {
+        if self.is_suspended(run) {
             return;
         }
         self.record(
@@ -109,12 +109,12 @@ impl Worker {
                 epoch: self.options.epoch,
             },
         );
-        self.pick_up_open(run);
+        self.resume_open_commands(run);
         self.advance(run);
     }
 
     /// Sets everything open in motion again: timers, retries, and the attempts whose end nobody knows.
-    pub(super) fn pick_up_open(&mut self, run: RunId) {
+    pub(super) fn resume_open_commands(&mut self, run: RunId) {
         let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else { return };
         let open: Vec<(CommandId, Phase, bool, bool, u32)> = state
             .open
@@ -122,24 +122,24 @@ impl Worker {
             .filter_map(|(command, open)| match open {
                 OpenCommand::Activity(a) => {
                     let observes = a.class == crate::activity::Effect::Observe || a.name == CHILD;
-                    Some((*command, a.phase.clone(), observes, a.class.needs_probe(), a.attempt))
+                    Some((*command, a.phase.clone(), observes, a.class.needs_outcome_check(), a.attempt))
                 }
                 OpenCommand::Timer { .. } | OpenCommand::Signal { .. } | OpenCommand::Gate { .. } => None,
             })
             .collect();
         self.arm(run);
-        for (command, phase, observes, needs_probe, attempt) in open {
+        for (command, phase, observes, needs_outcome_check, attempt) in open {
             let in_flight = self.runs.get(&run).is_some_and(|driven| driven.attempts.contains_key(&command))
                 || self.after.iter().any(|after| after.is_of(run, command));
             match phase {
                 _ if in_flight => {}
-                Phase::Began if observes => self.after.push(After::Attempt { run, command }),
-                Phase::Began if needs_probe => {
+                Phase::Began if observes => self.after.push(PostCommit::Attempt { run, command }),
+                Phase::Began if needs_outcome_check => {
                     let reason = "the worker stopped during the attempt".to_owned();
                     self.record(run, Event::ActivityInDoubt { command, attempt, reason });
-                    self.after.push(After::Probe { run, command });
+                    self.after.push(PostCommit::Probe { run, command });
                 }
-                Phase::InDoubt => self.after.push(After::Probe { run, command }),
+                Phase::InDoubt => self.after.push(PostCommit::Probe { run, command }),
                 Phase::Began | Phase::Cleared => self.begin_next_attempt(run, command),
                 Phase::RetryDue { .. } => {}
             }

@@ -15,7 +15,7 @@ mod load;
 mod metrics;
 mod options;
 mod outcome;
-mod said;
+mod progress;
 mod updates;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -30,18 +30,18 @@ pub use options::{Until, WorkerOptions};
 
 use crate::context::{ActivityOptions, Policy};
 use crate::control::{Refusal, Request};
-use crate::embed::{Answer, Call};
+use crate::embed::{CallResult, ClientCall};
 use crate::event::{NewEvent, Record};
 use crate::ids::{CommandId, RunId};
 use crate::journal::{Journal, JournalError};
 use crate::json::Json;
 use crate::origin::{Lineages, Origin};
-use crate::replay::Machine;
+use crate::replay::ReplayMachine;
 use crate::state::OpenRun;
 use crate::time::{Clock, Timestamp};
 use crate::workflow::Registry;
 use deadlines::Deadlines;
-use said::Said;
+use progress::LastProgress;
 use updates::Updates;
 
 /// Why a worker stopped before its time. Nothing that was acknowledged is lost.
@@ -98,13 +98,13 @@ pub struct WorkerGone;
 
 impl WorkerHandle {
     /// Tells something to a run; returns once it is on disk. That needs [`Worker::run`] to be running: spawn it first.
-    pub async fn tell(&self, request: Request) -> Result<Result<(), Refusal>, WorkerGone> {
+    pub async fn send(&self, request: Request) -> Result<Result<(), Refusal>, WorkerGone> {
         let (reply, answer) = oneshot::channel();
         self.mailbox.send(Message::Request { request, reply }).map_err(|_| WorkerGone)?;
         answer.await.map_err(|_| WorkerGone)
     }
 
-    pub(crate) async fn call(&self, call: Call) -> Result<Answer, WorkerGone> {
+    pub(crate) async fn call(&self, call: ClientCall) -> Result<CallResult, WorkerGone> {
         let (reply, answer) = oneshot::channel();
         self.mailbox.send(Message::Call { call: Box::new(call), reply }).map_err(|_| WorkerGone)?;
         answer.await.map_err(|_| WorkerGone)
@@ -138,14 +138,14 @@ pub struct Worker {
     mailbox: mpsc::UnboundedReceiver<Message>,
     sender: mpsc::UnboundedSender<Message>,
     updates: Updates,
-    runs: BTreeMap<RunId, Driven>,
+    runs: BTreeMap<RunId, ActiveRun>,
     /// Runs of other clusters, left alone.
     foreign: Vec<RunId>,
     deadlines: Deadlines,
     /// Events of this turn, not yet on disk.
     batch: Vec<NewEvent>,
     /// What waits for the batch to be on disk.
-    after: Vec<After>,
+    after: Vec<PostCommit>,
     /// The time of this turn.
     now: Timestamp,
     stopping: bool,
@@ -155,7 +155,7 @@ pub struct Worker {
     ended: VecDeque<RunId>,
     lineages: Lineages,
     callers: calls::Callers,
-    busy: Arc<blocking::Busy>,
+    busy: Arc<blocking::PollTracker>,
     metrics: Option<MetricsHook>,
 }
 
@@ -212,18 +212,18 @@ pub struct WorkerReport {
 }
 
 /// A run in the worker's hands.
-struct Driven {
+struct ActiveRun {
     /// `None` while this binary cannot replay it.
-    machine: Option<Machine>,
+    machine: Option<ReplayMachine>,
     /// The state, when there is no machine to hold it.
     bare: Option<OpenRun>,
     origin: Origin,
-    attempts: BTreeMap<CommandId, Running>,
-    progress: BTreeMap<CommandId, Said>,
+    attempts: BTreeMap<CommandId, RunningAttempt>,
+    progress: BTreeMap<CommandId, LastProgress>,
 }
 
-impl Driven {
-    fn new(machine: Option<Machine>, bare: Option<OpenRun>, origin: Origin) -> Self {
+impl ActiveRun {
+    fn new(machine: Option<ReplayMachine>, bare: Option<OpenRun>, origin: Origin) -> Self {
         Self { machine, bare, origin, attempts: BTreeMap::new(), progress: BTreeMap::new() }
     }
 
@@ -236,10 +236,10 @@ impl Driven {
     }
 
     /// How an attempt is bounded: as the workflow says, unless a person said otherwise; a probe as the workflow says.
-    fn options(&self, command: CommandId, probing: bool) -> ActivityOptions {
+    fn options(&self, command: CommandId, checking_outcome: bool) -> ActivityOptions {
         let mut options = self.policy(command).limits;
         let set = self.state().and_then(|state| state.activity(command)).and_then(|activity| activity.timeout);
-        if let (Some(timeout), false) = (set, probing) {
+        if let (Some(timeout), false) = (set, checking_outcome) {
             options.timeout = timeout;
         }
         options
@@ -247,19 +247,19 @@ impl Driven {
 }
 
 /// An attempt or a probe in flight.
-struct Running {
+struct RunningAttempt {
     number: u32,
-    probing: bool,
+    checking_outcome: bool,
     /// A reply was lost while this worker lived, so the next attempt keeps a distance.
     lost_reply: bool,
-    probe_failures: u32,
+    check_failures: u32,
     task: Option<tokio::task::AbortHandle>,
-    begun_at: Timestamp,
+    started_at: Timestamp,
     timeout_at: Option<Timestamp>,
     heartbeat_at: Option<Timestamp>,
 }
 
-impl Drop for Running {
+impl Drop for RunningAttempt {
     fn drop(&mut self) {
         if let Some(task) = &self.task {
             task.abort();
@@ -270,24 +270,24 @@ impl Drop for Running {
 /// What arrives at the loop.
 enum Message {
     AttemptEnded { run: RunId, command: CommandId, number: u32, result: Result<Json, crate::activity::ActivityError> },
-    ProbeEnded { run: RunId, command: CommandId, number: u32, result: outcome::ProbeResult },
+    OutcomeCheckEnded { run: RunId, command: CommandId, number: u32, result: outcome::OutcomeCheckResult },
     Progress { run: RunId, command: CommandId, text: String, details: Option<Json> },
     Request { request: Request, reply: oneshot::Sender<Result<(), Refusal>> },
     AskProgress { reply: oneshot::Sender<Vec<Progress>> },
-    Call { call: Box<Call>, reply: oneshot::Sender<Answer> },
+    Call { call: Box<ClientCall>, reply: oneshot::Sender<CallResult> },
     // One run moves another through the mailbox, so that a long chain of them neither recurses nor starves the rest.
     Advance(RunId),
     Stop,
 }
 
 /// What is done once the batch is on disk.
-enum After {
+enum PostCommit {
     Attempt { run: RunId, command: CommandId },
     Probe { run: RunId, command: CommandId },
     Reply { reply: oneshot::Sender<Result<(), Refusal>>, answer: Result<(), Refusal> },
 }
 
-impl After {
+impl PostCommit {
     /// Whether it begins an attempt or a probe of that command.
     fn is_of(&self, run: RunId, command: CommandId) -> bool {
         match self {

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::ids::RunId;
-use crate::mirror::Barrier;
 use crate::program::{Program, own_name};
-use crate::replay::Scrutiny;
+use crate::replay::DeterminismCheck;
+use crate::replica::Barrier;
 use crate::worker::AttemptHook;
 
 /// The mark of a job. Released programs write out every field of the options and may match on [`Until`], so neither can grow.
@@ -37,7 +37,7 @@ pub struct WorkerOptions {
     /// The epoch of the cluster's lease that this worker holds, for the history. Default: none.
     pub epoch: Option<u64>,
     /// How closely a workflow is watched for asking differently when replayed. Default: twice in a debug build, else once.
-    pub scrutiny: Scrutiny,
+    pub scrutiny: DeterminismCheck,
     /// What must hold before anything is changed outside. Default: nothing.
     pub barrier: Option<Barrier>,
     /// Stands between the worker and each attempt, for tests. Default: none.
@@ -55,7 +55,7 @@ impl Default for WorkerOptions {
             only: None,
             leave: BTreeSet::new(),
             epoch: None,
-            scrutiny: Scrutiny::default(),
+            scrutiny: DeterminismCheck::default(),
             barrier: None,
             hook: None,
         }

@@ -2,22 +2,22 @@
 
 use std::time::Duration;
 
-use crate::activity::{ActivityError, Attempt, FailureKind, Probe};
-use crate::event::{Event, ParkReason, ProbeVerdict};
+use crate::activity::{ActivityError, Attempt, FailureKind, OutcomeCheck};
+use crate::event::{Event, OutcomeVerdict, ParkReason};
 use crate::ids::{CommandId, RunId};
 use crate::json::Json;
 use crate::state::OpenActivity;
 use crate::worker::deadlines::Due;
-use crate::worker::{After, Running, Worker};
+use crate::worker::{PostCommit, RunningAttempt, Worker};
 
-pub(super) type ProbeResult = Result<Probe<Json>, ActivityError>;
+pub(super) type OutcomeCheckResult = Result<OutcomeCheck<Json>, ActivityError>;
 
 impl Worker {
     pub(super) fn on_attempt_ended(&mut self, run: RunId, command: CommandId, number: u32, result: Result<Json, ActivityError>) {
         if !self.is_current(run, command, number, false) {
             return;
         }
-        self.land(run, command);
+        self.untrack_attempt(run, command);
         self.forget_progress(run, command);
         if result.as_ref().is_err_and(|error| error.code == ActivityError::FENCED) {
             // Somebody else acts now. The attempt stays open, as after a crash: its end is theirs to find out, or the next worker's.
@@ -35,18 +35,25 @@ impl Worker {
 
     /// An attempt's time, or its permitted silence, is over.
     pub(super) fn on_timeout(&mut self, run: RunId, command: CommandId, silent: bool) {
-        let Some(running) = self.land(run, command) else { return };
-        let limit = self.runs.get(&run).map(|driven| driven.options(command, running.probing)).unwrap_or_default();
-        let last = self.runs.get(&run).and_then(|d| d.progress.get(&command)).map(|said| format!("; last seen: {}", said.text));
+        let Some(running) = self.untrack_attempt(run, command) else { return };
+        let limit = self.runs.get(&run).map(|driven| driven.options(command, running.checking_outcome)).unwrap_or_default();
+        let last =
+            self.runs.get(&run).and_then(|d| d.progress.get(&command)).map(|reported| format!("; last seen: {}", reported.text));
         let last = last.unwrap_or_default();
         let message = if silent {
-            format!("no sign of progress for {}{last}", in_words(limit.heartbeat.unwrap_or_default()))
+            format!("no sign of progress for {}{last}", format_duration(limit.heartbeat.unwrap_or_default()))
         } else {
-            format!("timed out after {}{last}", in_words(limit.timeout))
+            format!("timed out after {}{last}", format_duration(limit.timeout))
         };
         let number = running.number;
-        if running.probing {
-            self.on_probe_failed(run, command, number, running.probe_failures, &ActivityError::transient("timed-out", message));
+        if running.checking_outcome {
+            self.on_outcome_check_failed(
+                run,
+                command,
+                number,
+                running.check_failures,
+                &ActivityError::transient("timed-out", message),
+            );
             return;
         }
         drop(running);
@@ -58,10 +65,10 @@ impl Worker {
         let Some(activity) = self.activity(run, command) else { return };
         match error.kind {
             FailureKind::Permanent => self.fail(run, command, number, error),
-            FailureKind::Unknown if activity.class.needs_probe() => {
+            FailureKind::Unknown if activity.class.needs_outcome_check() => {
                 self.record(run, Event::ActivityInDoubt { command, attempt: number, reason: error.message });
                 self.mark_lost_reply(run, command, number);
-                self.after.push(After::Probe { run, command });
+                self.after.push(PostCommit::Probe { run, command });
             }
             FailureKind::Unknown | FailureKind::Transient => self.try_again(run, command, number, error),
         }
@@ -95,21 +102,21 @@ impl Worker {
         Some(delay.max(Duration::from_secs(error.retry_after_seconds.unwrap_or(0))))
     }
 
-    pub(super) fn on_probe_ended(&mut self, run: RunId, command: CommandId, number: u32, result: ProbeResult) {
+    pub(super) fn on_outcome_check_ended(&mut self, run: RunId, command: CommandId, number: u32, result: OutcomeCheckResult) {
         if !self.is_current(run, command, number, true) {
             return;
         }
-        let Some(running) = self.land(run, command) else { return };
-        let (lost_reply, failures) = (running.lost_reply, running.probe_failures);
+        let Some(running) = self.untrack_attempt(run, command) else { return };
+        let (lost_reply, failures) = (running.lost_reply, running.check_failures);
         drop(running);
         match result {
-            Ok(Probe::Happened { output, evidence }) => {
+            Ok(OutcomeCheck::Happened { output, evidence }) => {
                 let evidence = Some(evidence);
                 self.record(run, Event::ActivityCompleted { command, attempt: number, output, evidence });
                 self.advance(run);
             }
-            Ok(Probe::DidNotHappen(evidence)) => {
-                let verdict = ProbeVerdict::DidNotHappen;
+            Ok(OutcomeCheck::DidNotHappen(evidence)) => {
+                let verdict = OutcomeVerdict::DidNotHappen;
                 self.record(run, Event::ActivityProbed { command, attempt: number, verdict, evidence: evidence.clone() });
                 if lost_reply {
                     let error = ActivityError::transient("did-not-happen", evidence);
@@ -118,18 +125,18 @@ impl Worker {
                     self.begin_next_attempt(run, command);
                 }
             }
-            Ok(Probe::CannotTell(evidence)) => self.park_in_doubt(run, command, number, evidence),
-            Err(error) => self.on_probe_failed(run, command, number, failures, &error),
+            Ok(OutcomeCheck::CannotTell(evidence)) => self.park_in_doubt(run, command, number, evidence),
+            Err(error) => self.on_outcome_check_failed(run, command, number, failures, &error),
         }
     }
 
-    fn on_probe_failed(&mut self, run: RunId, command: CommandId, number: u32, failures: u32, error: &ActivityError) {
+    fn on_outcome_check_failed(&mut self, run: RunId, command: CommandId, number: u32, failures: u32, error: &ActivityError) {
         let failures = failures + 1;
         match self.next_delay(run, command, number, failures, error) {
             Some(delay) if error.kind != FailureKind::Permanent => {
                 self.mark_lost_reply(run, command, number);
                 if let Some(running) = self.runs.get_mut(&run).and_then(|driven| driven.attempts.get_mut(&command)) {
-                    running.probe_failures = failures;
+                    running.check_failures = failures;
                 }
                 self.deadlines.insert(self.now.plus(delay), run, command, Due::ProbeRetry);
             }
@@ -146,27 +153,27 @@ impl Worker {
 
     fn park_in_doubt(&mut self, run: RunId, command: CommandId, attempt: u32, evidence: String) {
         let Some(summary) = self.activity(run, command).map(|activity| activity.summary.clone()) else { return };
-        let verdict = ProbeVerdict::CannotTell;
+        let verdict = OutcomeVerdict::CannotTell;
         self.record(run, Event::ActivityProbed { command, attempt, verdict, evidence: evidence.clone() });
         self.park(run, ParkReason::InDoubt { command, summary, evidence });
     }
 
     /// Remembers that the coming probe follows a reply that was lost just now.
     fn mark_lost_reply(&mut self, run: RunId, command: CommandId, number: u32) {
-        if let Some(waiting) = self.await_probe(run, command, number) {
+        if let Some(waiting) = self.await_outcome_check(run, command, number) {
             waiting.lost_reply = true;
         }
     }
 
     /// Keeps a command's place in flight until its probe starts.
-    pub(super) fn await_probe(&mut self, run: RunId, command: CommandId, number: u32) -> Option<&mut Running> {
-        let waiting = Running {
+    pub(super) fn await_outcome_check(&mut self, run: RunId, command: CommandId, number: u32) -> Option<&mut RunningAttempt> {
+        let waiting = RunningAttempt {
             number,
-            probing: true,
+            checking_outcome: true,
             lost_reply: false,
-            probe_failures: 0,
+            check_failures: 0,
             task: None,
-            begun_at: self.now,
+            started_at: self.now,
             timeout_at: None,
             heartbeat_at: None,
         };
@@ -178,11 +185,11 @@ impl Worker {
     }
 
     /// Whether a message is about what is in flight now, not about something broken off meanwhile.
-    fn is_current(&self, run: RunId, command: CommandId, number: u32, probing: bool) -> bool {
+    fn is_current(&self, run: RunId, command: CommandId, number: u32, checking_outcome: bool) -> bool {
         self.runs
             .get(&run)
             .and_then(|driven| driven.attempts.get(&command))
-            .is_some_and(|running| running.number == number && running.probing == probing)
+            .is_some_and(|running| running.number == number && running.checking_outcome == checking_outcome)
     }
 
     pub(super) fn forget_progress(&mut self, run: RunId, command: CommandId) {
@@ -193,7 +200,7 @@ impl Worker {
 }
 
 /// `90 s`, `15 min`, `4 h`: short and exact enough for a message.
-fn in_words(duration: Duration) -> String {
+fn format_duration(duration: Duration) -> String {
     match duration.as_secs() {
         seconds @ 0..=119 => format!("{seconds} s"),
         seconds @ 120..=7199 => format!("{} min", seconds / 60),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use windlass_engine::{Probe, Registry, WorkflowContext, WorkflowDef, WorkflowResult};
+use windlass_engine::{OutcomeCheck, Registry, WorkflowContext, WorkflowDef, WorkflowResult};
 
 use crate::rig::{FLOW, HOUR, Rig, SAY};
 
@@ -35,7 +35,7 @@ async fn a_run_is_led_by_its_own_revision_and_messages_name_the_program() {
 async fn mistakes_in_the_registry_are_refused_at_the_start() {
     let (rig, world) = (Rig::new(), Arc::new(()));
     let registry = Registry::new().define(&FLOW, old).define(&FLOW, new).step(&SAY, &world, async |_, _| Ok(()));
-    let registry = registry.probe(&SAY, &world, async |_, _| Ok(Probe::CannotTell(String::new())));
+    let registry = registry.outcome_check(&SAY, &world, async |_, _| Ok(OutcomeCheck::CannotTell(String::new())));
     let error = rig.builder(registry).open_with(rig.journal.clone()).await.unwrap_err().to_string();
     for part in ["workflow flow is registered twice", "step say is registered twice", "without asking its probe"] {
         assert!(error.contains(part), "{error}");

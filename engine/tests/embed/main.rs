@@ -2,6 +2,7 @@
 
 mod changes;
 mod family;
+mod former_names;
 mod front_door;
 mod outside;
 mod released;

@@ -1,5 +1,7 @@
 //! Programs that put a worker together themselves, as all did before there was an `Engine`.
 
+#![expect(deprecated, reason = "released programs use the former names")]
+
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};

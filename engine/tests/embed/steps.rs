@@ -6,7 +6,7 @@ use std::time::Duration;
 use windlass_engine::control::Refusal;
 use windlass_engine::journal::MAX_PAYLOAD_BYTES;
 use windlass_engine::{
-    ActivityError, Clock as _, Effect, EngineError, Gate, ParkReason, Probe, Registry, RetryPolicy, RunError, StepDef,
+    ActivityError, Clock as _, Effect, EngineError, Gate, OutcomeCheck, ParkReason, Registry, RetryPolicy, RunError, StepDef,
     WorkflowDef, WorkflowError,
 };
 
@@ -98,12 +98,12 @@ fn slow_bank(rig: &Rig, takes: Duration) -> Registry {
             });
             std::future::pending()
         })
-        .probe(&CHARGE, &ledger, async |cx, ()| {
+        .outcome_check(&CHARGE, &ledger, async |cx, ()| {
             let is_booked = cx.world().all().contains(&cx.idempotency_key());
             Ok(if is_booked {
-                Probe::Happened { output: 1, evidence: "booked".into() }
+                OutcomeCheck::Happened { output: 1, evidence: "booked".into() }
             } else {
-                Probe::DidNotHappen("none".into())
+                OutcomeCheck::DidNotHappen("none".into())
             })
         })
 }
@@ -140,7 +140,7 @@ async fn a_step_in_doubt_parks_even_if_the_workflow_wants_errors() {
     let without_probe = Registry::new()
         .step(&CHARGE, &Arc::new(()), async |_, ()| Err(ActivityError::unknown("lost", "no reply")))
         .define(&FLOW, async |ctx, _| ctx.call(&CHARGE, ()).fail_when_exhausted().await);
-    let hanging_probe = without_probe.clone().probe(&CHARGE, &Arc::new(()), |_, ()| std::future::pending());
+    let hanging_probe = without_probe.clone().outcome_check(&CHARGE, &Arc::new(()), |_, ()| std::future::pending());
     for registry in [without_probe, hanging_probe] {
         let run = Rig::new().open(registry).await.start(&FLOW, "a", 0).await.unwrap();
         let result = tokio::time::timeout(2 * HOUR, run.result()).await.unwrap();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use windlass_engine::control::{Request, What};
+use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::{DiskJournal, JournalOptions};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Clock, Effect, Json, Registry, RunId, SystemClock, Timestamp, Until,
@@ -49,7 +49,7 @@ async fn cost(runs: u16, each: u32) -> (u64, u64) {
     let options = WorkerOptions { until: Until::Ended, ..WorkerOptions::default() };
     let worker = Worker::new(Box::new(journal), registry, clock, options);
     let handle = worker.handle();
-    let starts = futures::future::join_all((0..runs).map(|run| handle.tell(start(run, each))));
+    let starts = futures::future::join_all((0..runs).map(|run| handle.send(start(run, each))));
     let (answers, report) = futures::future::join(starts, worker.run()).await;
     for answer in answers {
         answer.unwrap().unwrap();
@@ -61,7 +61,7 @@ async fn cost(runs: u16, each: u32) -> (u64, u64) {
 
 fn start(run: u16, each: u32) -> Request {
     let [high, low] = run.to_be_bytes();
-    let what = What::Start {
+    let what = Action::Start {
         workflow: "steps".to_owned(),
         revision: 1,
         build: "test".to_owned(),
@@ -98,7 +98,7 @@ async fn runs_that_knock_together_share_a_sync() {
 #[tokio::test]
 async fn a_request_that_waits_shares_the_sync_of_the_resume() {
     let (dir, media) = (tempfile::tempdir().unwrap(), Counting::default());
-    let signal = Request { what: What::Signal { signal: "go".to_owned(), payload: Json::null() }, ..start(0, 0) };
+    let signal = Request { what: Action::Signal { signal: "go".to_owned(), payload: Json::null() }, ..start(0, 0) };
     for (request, ends) in [(start(0, 0), false), (signal, true)] {
         let options = JournalOptions { media: Arc::new(media.clone()), ..JournalOptions::default() };
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
@@ -107,7 +107,7 @@ async fn a_request_that_waits_shares_the_sync_of_the_resume() {
         let waits = |ctx: WorkflowContext, _: u32| async move { ctx.signal::<()>("go").await };
         let worker = Worker::new(Box::new(journal), Registry::new().workflow("steps", 1, waits), clock, WorkerOptions::default());
         let handle = worker.handle();
-        let (answer, report) = futures::future::join(handle.tell(request), worker.run()).await;
+        let (answer, report) = futures::future::join(handle.send(request), worker.run()).await;
         answer.unwrap().unwrap();
         assert_eq!(report.unwrap().runs[0].ended.is_some(), ends);
         assert_eq!(media.so_far().1 - opened, 1);

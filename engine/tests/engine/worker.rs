@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_engine::{Gate, RetryPolicy, WorkflowContext, WorkflowError, WorkflowResult};
 
 use crate::support::{Bench, DeclareTouch, IrreversibleTouch, Mode, OnceTouch, Touch, Wait, touch};
@@ -52,7 +52,7 @@ async fn careful(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
     ctx.run(DeclareTouch(touch("pause"))).await?;
     let waited = ctx.run(Wait { seconds: 3600 }).timeout(Duration::from_secs(7200)).await;
     ctx.run(DeclareTouch(touch("unpause"))).await?;
-    ctx.give_back("pool/worker/paused");
+    ctx.mark_reverted("pool/worker/paused");
     waited.map(drop)
 }
 
@@ -148,7 +148,7 @@ async fn used_up_retries_park_and_a_person_lets_the_run_go_on() {
     RunParked
     ");
     bench.world.make_quick();
-    bench.tell(run, What::Unpark).await;
+    bench.send(run, Action::Unpark).await;
     assert_eq!(bench.state(run), "completed 4");
 }
 
@@ -208,13 +208,13 @@ async fn a_gate_waits_for_a_person() {
     assert_eq!(bench.state(run), "waits at go");
     let gate = || "go".to_owned();
     let refusal =
-        bench.try_tell(run, What::Approve { gate: "gone".to_owned(), in_advance: false, seen: None, plan: None }).unwrap_err();
+        bench.try_tell(run, Action::Approve { gate: "gone".to_owned(), in_advance: false, seen: None, plan: None }).unwrap_err();
     assert_eq!(refusal.to_string(), format!("gate gone is not open in run {run:#}; open: go"));
-    bench.tell(run, What::Approve { gate: gate(), in_advance: false, seen: None, plan: None }).await;
+    bench.send(run, Action::Approve { gate: gate(), in_advance: false, seen: None, plan: None }).await;
     assert_eq!(bench.state(run), r#"completed "tester""#);
     assert_eq!(bench.touched(), ["x"]);
     let rejected = bench.start("gated").await;
-    bench.tell(rejected, What::Reject { gate: gate() }).await;
+    bench.send(rejected, Action::Reject { gate: gate() }).await;
     assert_eq!(bench.state(rejected), "failed: tester rejected gate go");
 }
 
@@ -231,7 +231,7 @@ async fn a_cancelled_run_gives_back_what_it_holds() {
     let bench = bench();
     let run = bench.start_and_kill("careful").await;
     assert_eq!(bench.held(run), ["pool/worker/paused"]);
-    bench.tell(run, What::Cancel).await;
+    bench.send(run, Action::Cancel).await;
     assert_eq!(bench.state(run), "cancelled: cancelled");
     assert_eq!(bench.touched(), ["pause", "unpause"]);
     assert_eq!(bench.held(run), Vec::<String>::new());
@@ -243,7 +243,7 @@ async fn signals_are_kept_in_order_until_asked_for() {
     let run = bench.start("told").await;
     for number in [4, 2] {
         let payload = windlass_engine::Json::of(&number).unwrap();
-        bench.tell(run, What::Signal { signal: "number".to_owned(), payload }).await;
+        bench.send(run, Action::Signal { signal: "number".to_owned(), payload }).await;
     }
     assert_eq!(bench.state(run), "completed 42");
 }

@@ -11,11 +11,11 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use windlass_engine::control::{Request, What, record_offline};
+use windlass_engine::control::{Action, Request, record_offline};
 use windlass_engine::journal::{DiskJournal, Journal as _, JournalOptions};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, ActivityName, Clock, Effect, Json, Probe, Registry, RunId, SystemClock, Timestamp,
-    Until, Update, Worker, WorkerOptions, WorkflowContext, WorkflowResult,
+    Activity, ActivityContext, ActivityError, ActivityName, Clock, Effect, Json, OutcomeCheck, Registry, RunId, SystemClock,
+    Timestamp, Until, Update, Worker, WorkerOptions, WorkflowContext, WorkflowResult,
 };
 
 /// The file that stands for the world.
@@ -43,12 +43,12 @@ impl Activity for AddLine {
         added.map_err(|error| ActivityError::unknown("file", error.to_string()))
     }
 
-    async fn probe(&self, cx: ActivityContext<World>) -> Result<Probe<()>, ActivityError> {
+    async fn check_outcome(&self, cx: ActivityContext<World>) -> Result<OutcomeCheck<()>, ActivityError> {
         let text = fs::read_to_string(&cx.world().0).unwrap_or_default();
         Ok(if text.lines().any(|line| line == self.line) {
-            Probe::Happened { output: (), evidence: "the line is there".to_owned() }
+            OutcomeCheck::Happened { output: (), evidence: "the line is there".to_owned() }
         } else {
-            Probe::DidNotHappen("the line is not there".to_owned())
+            OutcomeCheck::DidNotHappen("the line is not there".to_owned())
         })
     }
 }
@@ -110,8 +110,8 @@ async fn drive(journal: &Path, world: &Path, runs: u64, steps: u64) -> anyhow::R
     Ok(())
 }
 
-fn start(input: &Input) -> anyhow::Result<What> {
-    Ok(What::Start {
+fn start(input: &Input) -> anyhow::Result<Action> {
+    Ok(Action::Start {
         workflow: "lines".to_owned(),
         revision: 1,
         build: "storm".to_owned(),

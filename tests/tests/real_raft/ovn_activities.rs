@@ -16,7 +16,7 @@ use windlass_activities::ovn::members::AwaitMembers;
 use windlass_activities::ovn::{Central, Database, OvnNamespace, Placement, Raft, Server};
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, Probe, RunId, Timestamp,
+    Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, OutcomeCheck, RunId, Timestamp,
 };
 use windlass_sim::kube_ovn::real::Settings as RealSettings;
 use windlass_sim::kube_ovn::{Backend, KubeOvn, KubeOvnShape};
@@ -174,7 +174,7 @@ async fn a_follower_goes(scene: &Scene) -> Result<()> {
     // A repeat finds it done and sends nothing.
     let again = scene.run(kick.clone()).await?;
     ensure!(again.evidence.starts_with("it was removed before anything was sent"), "{again:?}");
-    let Probe::Happened { .. } = kick.probe(scene.cx()).await? else { bail!("the probe does not see it") };
+    let OutcomeCheck::Happened { .. } = kick.check_outcome(scene.cx()).await? else { bail!("the probe does not see it") };
     ensure!(scene.kicks()? == 1, "{:?}", scene.kube_ovn()?.kicks());
     // The southbound database is whole; that the sets differ now is seen all the same.
     let report = scene.check(scene.follows(Database::Southbound).await?).await?;
@@ -222,12 +222,12 @@ async fn a_lost_answer_is_found_by_the_probe(scene: &Scene) -> Result<()> {
     scene.fault("reset_before")?;
     let error = scene.run(kick.clone()).await.err().context("the order went out")?;
     ensure!(error.kind == FailureKind::Unknown, "{error:?}");
-    let Probe::DidNotHappen(seen) = kick.probe(scene.cx()).await? else { bail!("it happened") };
+    let OutcomeCheck::DidNotHappen(seen) = kick.check_outcome(scene.cx()).await? else { bail!("it happened") };
     ensure!(seen.contains("is a member, and no change is in progress") && scene.kicks()? == 0, "{seen}");
     scene.fault("reset_after")?;
     let error = scene.run(kick.clone()).await.err().context("its answer came")?;
     ensure!(error.kind == FailureKind::Unknown, "{error:?}");
-    let Probe::Happened { evidence, .. } = kick.probe(scene.cx()).await? else { bail!("it did not happen") };
+    let OutcomeCheck::Happened { evidence, .. } = kick.check_outcome(scene.cx()).await? else { bail!("it did not happen") };
     ensure!(evidence.contains("is no longer a member") && scene.kicks()? == 1, "{evidence}");
     scene.agree(&kick).await?;
     Ok(())
@@ -268,15 +268,15 @@ async fn a_removal_whose_leader_ends_is_told_by_what_is_so(scene: &Scene) -> Res
     let settled = |raft: &Raft| raft.leader.is_some() && raft.voters().all(Server::is_live);
     let central = scene.until("a leader and its members", |central| settled(&central.databases[0])).await?;
     let lists_it = central.databases[0].voters().any(|server| server.id == kick.id);
-    match kick.probe(scene.cx()).await? {
-        Probe::DidNotHappen(seen) => {
+    match kick.check_outcome(scene.cx()).await? {
+        OutcomeCheck::DidNotHappen(seen) => {
             ensure!(lists_it && seen.contains("is a member, and no change is in progress"), "{seen}");
             scene.run(kick.clone()).await?;
         }
-        Probe::Happened { evidence, .. } => {
+        OutcomeCheck::Happened { evidence, .. } => {
             ensure!(!lists_it && kube_ovn.model().is_none() && evidence.contains("is no longer a member"), "{evidence}");
         }
-        Probe::CannotTell(seen) => bail!("it can't tell: {seen}"),
+        OutcomeCheck::CannotTell(seen) => bail!("it can't tell: {seen}"),
     }
     scene.agree(&kick).await?;
     Ok(())

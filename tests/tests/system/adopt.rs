@@ -11,7 +11,7 @@ use tokio::process::Command;
 use windlass_cluster::replica::read_cluster;
 use windlass_cluster::{Cluster, Connection, Settings};
 use windlass_engine::journal::JournalReader;
-use windlass_engine::mirror::{Adoptable, adoptable, read_directory};
+use windlass_engine::replica::{Adoptable, adoptable, read_directory};
 use windlass_engine::{Event, Record};
 use windlass_sim::check::{Baseline, requested_targets};
 use windlass_sim::{ClusterShape, Rng, Scenario, Sim, SimClock};

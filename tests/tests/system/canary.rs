@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use windlass_engine::Event;
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_sim::store::resources::{MACHINECONFIGPOOLS, NODES};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{
@@ -172,7 +172,7 @@ async fn a_run_that_is_cancelled_in_its_soak_gives_the_waves_back() {
     let spec = json!({"pool": "worker", "soak_minutes": 30, "probes": failing(), "waves": [{"name": "canary", "select": {"percent": 10}}]});
     stage.start(&json!({"spec": spec}), &[], None, None).await.unwrap();
     assert_eq!(stage.ending(), Ending::AtGates(vec!["canary-canary".to_owned()]));
-    stage.tell(What::Cancel).unwrap().unwrap();
+    stage.send(Action::Cancel).unwrap().unwrap();
     stage.resume(None).await.unwrap();
     assert!(matches!(stage.ending(), Ending::Failed(_)), "{:?}", stage.ending());
     nothing_left_behind_unseen(&stage, "cancelled");
@@ -212,8 +212,8 @@ async fn a_wave_that_fails_is_drained_if_asked_and_stays_so_when_a_person_stops_
         assert_eq!(stage.ending(), Ending::AtGates(vec![gate.clone()]));
         assert_eq!(cordons(&stage), if on_failure == "drain" { vec!["node/worker-1/cordon"] } else { vec![] });
         let what =
-            if approve { What::Approve { gate, in_advance: false, seen: None, plan: None } } else { What::Reject { gate } };
-        stage.tell(what).unwrap().unwrap();
+            if approve { Action::Approve { gate, in_advance: false, seen: None, plan: None } } else { Action::Reject { gate } };
+        stage.send(what).unwrap().unwrap();
         stage.resume(None).await.unwrap();
         let ending = match stage.ending() {
             Ending::Failed(error) => error,
@@ -263,7 +263,7 @@ async fn an_update_that_stops_at_its_wave_leaves_the_other_workers_as_they_are_a
     stage.start(&update(&failing()), &approvals(), None, None).await.unwrap();
     let gate = "canary-canary".to_owned();
     assert_eq!(stage.ending(), Ending::AtGates(vec![gate.clone()]));
-    stage.tell(What::Reject { gate }).unwrap().unwrap();
+    stage.send(Action::Reject { gate }).unwrap().unwrap();
     stage.resume(None).await.unwrap();
     let Ending::Failed(error) = stage.ending() else { panic!("{:?}", stage.ending()) };
     for told in [

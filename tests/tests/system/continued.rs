@@ -1,7 +1,7 @@
 //! An update that ended with pools still paused is continued by the next run, with nothing done twice.
 
 use serde_json::{Value, json};
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_sim::check::Baseline;
 use windlass_sim::store::resources::{CLUSTERVERSIONS, MACHINECONFIGPOOLS};
 use windlass_sim::{ClusterShape, Scenario};
@@ -15,7 +15,7 @@ fn gates(names: &[&str]) -> Vec<String> {
 async fn rejected_at(stage: &Stage, input: &Value, approvals: &[&str], gate: &str) -> String {
     stage.start(input, &gates(approvals), None, None).await.expect("the stage works");
     assert_eq!(stage.ending(), Ending::AtGates(gates(&[gate])));
-    stage.tell(What::Reject { gate: gate.to_owned() }).expect("the journal works").expect("the gate is open");
+    stage.send(Action::Reject { gate: gate.to_owned() }).expect("the journal works").expect("the gate is open");
     stage.resume(None).await.expect("the stage works");
     let ending = stage.ending();
     let failed = if let Ending::Failed(error) = ending { Ok(error) } else { Err(ending) };

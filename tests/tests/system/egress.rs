@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use windlass_activities::network::check::MigrationReport;
 use windlass_engine::Event;
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_sim::hazards;
 use windlass_sim::store::resources::{
     EGRESSFIREWALLS, EGRESSIPS, EGRESSNETWORKPOLICIES, HOSTSUBNETS, NAMESPACES, NETNAMESPACES, NETWORKS_OPERATOR,
@@ -158,7 +158,7 @@ fn who_goes_on_without_it_finds_it_in_the_result() {
 fn who_rejects_to_go_on_keeps_the_migration_open() {
     on_paused_time(async {
         let stage = migrate("sdn-to-ovn", lossy(), json!({})).await;
-        stage.tell(What::Reject { gate: "egress-differs".to_owned() }).expect("a journal").expect("an open gate");
+        stage.send(Action::Reject { gate: "egress-differs".to_owned() }).expect("a journal").expect("an open gate");
         stage.resume(None).await.expect("the stage works");
         assert!(matches!(stage.ending(), Ending::Failed(_)), "{:?}", stage.ending());
         let store = stage.sim.store();

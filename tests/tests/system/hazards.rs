@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use windlass_activities::preflight::{CheckVerdict, Preflight};
 use windlass_activities::update::path::ResolvePath;
 use windlass_cluster::{Cluster, Settings};
-use windlass_engine::control::{Request, What};
+use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, Json, Registry, RunId, Timestamp, TokioClock, Until,
@@ -189,7 +189,7 @@ impl Scene {
         let working = tokio::spawn(worker.run());
         let input = Json::of(&json!({ "channel": "eus-4.18", "target": "4.18", "pause_days": 14 })).expect("an input");
         let approvals = ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"].map(str::to_owned).to_vec();
-        let what = What::Start {
+        let what = Action::Start {
             workflow: "eus-update".to_owned(),
             revision,
             build: "test".to_owned(),
@@ -199,7 +199,7 @@ impl Scene {
             plan: None,
         };
         let run = RunId::new(self.clock.now(), [7; 10]);
-        let told = handle.tell(Request { run, by: "tester".to_owned(), reason: None, what }).await;
+        let told = handle.send(Request { run, by: "tester".to_owned(), reason: None, what }).await;
         told.expect("a worker").expect("a run");
         let glances = async {
             while !visible(&self.sim) {

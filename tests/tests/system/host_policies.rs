@@ -2,7 +2,7 @@
 
 use futures::FutureExt as _;
 use serde_json::{Value, json};
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{NODENETWORKCONFIGURATIONPOLICIES as POLICIES, NODES};
@@ -95,7 +95,7 @@ fn who_rejects_the_deletion_ends_the_run_with_nothing_changed() {
     on_paused_time(async {
         let stage = Stage::new("sdn-to-ovn", shape(), Scenario::default());
         stage.start(&json!({}), &["etcd-backup".to_owned()], None, None).await.expect("it works");
-        stage.tell(What::Reject { gate: GATES[0].to_owned() }).expect("a journal").expect("an open gate");
+        stage.send(Action::Reject { gate: GATES[0].to_owned() }).expect("a journal").expect("an open gate");
         stage.resume(None).await.expect("it works");
         assert!(matches!(stage.ending(), Ending::Failed(_)) && stage.effects().is_empty(), "{:?}", stage.effects());
     });

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Json, RunEnd};
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::openstack::{CloudObject, Kind, OpenStack, Owner};
@@ -118,8 +118,8 @@ fn ours(stage: &Stage, kind: Kind) -> CloudObject {
 
 async fn approve(stage: &Stage, gates: Vec<String>) {
     for gate in gates {
-        let approve = What::Approve { gate, in_advance: false, seen: None, plan: None };
-        stage.tell(approve).expect("the journal works").expect("the gate is open");
+        let approve = Action::Approve { gate, in_advance: false, seen: None, plan: None };
+        stage.send(approve).expect("the journal works").expect("the gate is open");
     }
     stage.resume(None).await.expect("the stage works");
 }

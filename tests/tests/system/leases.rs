@@ -378,7 +378,7 @@ async fn drive(stage: &Stage, laptop: &Laptop, held: &Held, begins: bool) {
             let approvals = ["ack-hop-1", "ack-hop-2", "release-pool-worker", "release-pool-infra"].map(str::to_owned);
             let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60});
             let creation = stage.creation(&input, &approvals).expect("an input");
-            handle.tell(creation).await.expect("the worker lives").expect("it is new");
+            handle.send(creation).await.expect("the worker lives").expect("it is new");
         }
     };
     let ((), report) = futures::future::join(told, worker.run()).await;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 use windlass_cluster::replica::read_cluster;
 use windlass_cluster::{Cluster, Connection, Settings};
-use windlass_engine::mirror::{MirrorCopy, read_directory};
+use windlass_engine::replica::{ReplicaCopy, read_directory};
 use windlass_sim::faults::{ApiFault, Effect, Match, When};
 use windlass_sim::store::resources::LEASES;
 use windlass_sim::{ClusterShape, FaultScript, Scenario, Server, Sim, SimClock};
@@ -101,7 +101,7 @@ impl Scene {
     }
 }
 
-fn standing(copies: &[MirrorCopy]) -> (bool, usize) {
+fn standing(copies: &[ReplicaCopy]) -> (bool, usize) {
     (copies.iter().any(|copy| copy.required), copies.iter().map(|copy| copy.open.len()).sum())
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::json;
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_sim::shape::NetworkPlugin;
 use windlass_sim::store::resources::{MACHINEHEALTHCHECKS, NETWORKS_CONFIG};
 use windlass_sim::{ClusterShape, Scenario};
@@ -40,7 +40,7 @@ fn paused(stage: &Stage) -> usize {
 async fn cancel(stage: &Stage, what: &str) -> Option<Place> {
     // It crashed before its first event, or after its last.
     stage.state().filter(|state| state.ended.is_none())?;
-    stage.tell(What::Cancel).expect("the journal works").expect("an open run");
+    stage.send(Action::Cancel).expect("the journal works").expect("an open run");
     stage.resume(None).await.expect("the stage works");
     let error = match stage.ending() {
         Ending::Failed(error) => error,

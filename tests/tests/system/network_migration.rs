@@ -12,7 +12,7 @@ use chrono::{Datelike as _, TimeDelta, Timelike as _, Weekday};
 use serde_json::{Value, json};
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::operator::AwaitNetworkOperator;
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, CommandId};
 use windlass_sim::Scenario;
@@ -92,7 +92,7 @@ fn a_migration_that_somebody_else_asked_for_is_taken_back_once_a_person_agrees()
         assert!(each(1) && stage.effects().is_empty(), "nothing happens before: {:?}", stage.effects());
         let gate = "take-back-migration".to_owned();
         stage
-            .tell(What::Approve { gate, in_advance: false, seen: None, plan: None })
+            .send(Action::Approve { gate, in_advance: false, seen: None, plan: None })
             .expect("the journal works")
             .expect("the gate is open");
         stage.resume(None).await.expect("the stage works");

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use windlass_engine::Event;
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_sim::kube_ovn::{KubeOvn, KubeOvnShape};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::{NODES, PODS};
@@ -108,7 +108,7 @@ fn a_run_that_is_cancelled_leaves_no_pod() {
                 () = reached => {}
             }
             assert!(held(&stage).contains(&"host-pods".to_owned()), "{:?}", held(&stage));
-            stage.tell(What::Cancel).expect("a journal").expect("an open run");
+            stage.send(Action::Cancel).expect("a journal").expect("an open run");
             stage.resume(None).await.expect("the stage works");
             assert!(matches!(stage.ending(), Ending::Failed(_)), "{:?}", stage.ending());
             assert_eq!((host_pods(&stage), held(&stage)), (0, owed));

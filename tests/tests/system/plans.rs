@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use windlass_activities::update::estimate::Estimates;
 use windlass_cluster::{Cluster, Settings};
-use windlass_engine::foresee::Deed;
+use windlass_engine::dry_run::DryRunStep;
 use windlass_engine::{Effect, Event, Json, Registry};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Ending, Stage, on_paused_time};
@@ -30,7 +30,7 @@ async fn draft_of(stage: &Stage, workflow: &str, input: &Value) -> (Draft, Regis
 fn shown(draft: &Draft, registry: &Registry) -> Shown {
     let mut shown = Shown { steps: Vec::new(), requests: Vec::new() };
     for deed in &draft.dry_run.deeds {
-        let Deed::Activity { asked, .. } = &deed.what else { continue };
+        let DryRunStep::Activity { asked, .. } = &deed.what else { continue };
         if asked.class != Effect::Observe {
             shown.steps.push(asked.summary.clone());
             shown.requests.extend(registry.requests(&asked.activity, &asked.input));
@@ -41,8 +41,8 @@ fn shown(draft: &Draft, registry: &Registry) -> Shown {
 
 fn gates(draft: &Draft) -> Vec<String> {
     let gates = draft.dry_run.deeds.iter().filter_map(|deed| match &deed.what {
-        Deed::Gate { gate, .. } => Some(gate.clone()),
-        Deed::Activity { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => None,
+        DryRunStep::Gate { gate, .. } => Some(gate.clone()),
+        DryRunStep::Activity { .. } | DryRunStep::Sleep | DryRunStep::Hold { .. } | DryRunStep::GiveBack { .. } => None,
     });
     gates.collect()
 }

@@ -11,10 +11,10 @@ use windlass_activities::network::reboot::{CheckServers, HostServer, HostServers
 use windlass_activities::update::estimate::Estimates;
 use windlass_cluster::openstack::{CloudAccess, Secret};
 use windlass_cluster::{Cluster, Settings};
-use windlass_engine::foresee::Deed;
+use windlass_engine::dry_run::DryRunStep;
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, Attempt, AttemptHook, AttemptInfo, Before, CommandId, FailureKind, Json, Probe,
-    Registry,
+    Activity, ActivityContext, ActivityError, Attempt, AttemptHook, AttemptInfo, Before, CommandId, FailureKind, Json,
+    OutcomeCheck, Registry,
 };
 use windlass_sim::Scenario;
 use windlass_sim::openstack::{CloudRecord, Kind, OpenStack};
@@ -183,11 +183,11 @@ fn the_last_of_the_control_plane_is_told_once_although_the_api_is_away() {
         }
         stage.sim.clock().sleep(Duration::from_secs(60)).await;
         assert!(bench.attempt(&ReadBoots {}).await.is_err(), "the API is away");
-        let found = reboot(third).probe(bench.context()).await;
-        assert!(matches!(found, Ok(Probe::DidNotHappen(_))), "{found:?}");
+        let found = reboot(third).check_outcome(bench.context()).await;
+        assert!(matches!(found, Ok(OutcomeCheck::DidNotHappen(_))), "{found:?}");
         bench.attempt(&reboot(third)).await.expect("it is told");
-        let found = reboot(third).probe(bench.context()).await;
-        assert!(matches!(found, Ok(Probe::Happened { .. })), "{found:?}");
+        let found = reboot(third).check_outcome(bench.context()).await;
+        assert!(matches!(found, Ok(OutcomeCheck::Happened { .. })), "{found:?}");
         bench.attempt(&reboot(third)).await.expect("it was told");
         assert_eq!(requests(&stage).len(), 3);
     });
@@ -298,7 +298,7 @@ fn a_plan_shows_the_request_to_each_server() {
         let registry = windlass_workflows::register(Registry::new(), &bench.cluster);
         let mut shown = Vec::new();
         for deed in draft.expect("the run can be foreseen").dry_run.deeds {
-            if let Deed::Activity { asked, .. } = deed.what
+            if let DryRunStep::Activity { asked, .. } = deed.what
                 && asked.activity == "reboot-server"
             {
                 shown.extend(registry.requests(&asked.activity, &asked.input));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_engine::{Event, Record};
 use windlass_sim::check::Baseline;
 use windlass_sim::scenario::{Refusal, When, WorldFault};
@@ -94,11 +94,11 @@ async fn mend(stage: &Stage) {
         Ending::AtGates(gates) => {
             tokio::time::sleep(MENDING).await;
             for gate in gates {
-                let told = stage.tell(What::Approve { gate, in_advance: false, seen: None, plan: None });
+                let told = stage.send(Action::Approve { gate, in_advance: false, seen: None, plan: None });
                 told.expect("the journal works").expect("the gate is open");
             }
         }
-        Ending::Parked(_) => stage.tell(What::Unpark).expect("the journal works").expect("it is parked"),
+        Ending::Parked(_) => stage.send(Action::Unpark).expect("the journal works").expect("it is parked"),
         Ending::Completed | Ending::Failed(_) | Ending::Stuck(_) => {}
     }
 }

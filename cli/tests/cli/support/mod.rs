@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use windlass_engine::journal::{DiskJournal, Journal, JournalError, JournalOptions};
 use windlass_engine::{
-    ActivityError, Clock, CommandId, Effect, Event, Json, NewEvent, ParkReason, ProbeVerdict, RunId, SystemClock, Timestamp,
+    ActivityError, Clock, CommandId, Effect, Event, Json, NewEvent, OutcomeVerdict, ParkReason, RunId, SystemClock, Timestamp,
 };
 
 /// What a call of the binary gave.
@@ -216,7 +216,7 @@ fn eventful() -> Vec<(i64, Event)> {
     let probed = Event::ActivityProbed {
         command: CommandId(2),
         attempt: 1,
-        verdict: ProbeVerdict::DidNotHappen,
+        verdict: OutcomeVerdict::DidNotHappen,
         evidence: "spec.desiredUpdate names nothing".to_owned(),
     };
     let update = "ask the cluster to update to 4.17.11";

@@ -1,18 +1,18 @@
 //! Which fields of an event hold an application's data.
 
-use self::Field::{Text, Value};
+use self::CodedField::{Text, Value};
 use crate::activity::ActivityError;
 use crate::event::{Event, ParkReason};
 use crate::json::Json;
 
 /// A field that is encoded.
-pub(super) enum Field<'a> {
+pub(super) enum CodedField<'a> {
     Text(&'a mut String),
     Value(&'a mut Json),
 }
 
 /// The fields to encode. No pattern here has `..`, so a new field does not compile until somebody decides on it.
-pub(super) fn fields(event: &mut Event) -> Vec<Field<'_>> {
+pub(super) fn fields(event: &mut Event) -> Vec<CodedField<'_>> {
     match event {
         Event::RunStarted { input: value, by: text, workflow: _, revision: _, build: _, cluster: _ }
         | Event::ActivityScheduled { input: value, summary: text, command: _, activity: _, class: _, site: _, approval: _ }
@@ -58,11 +58,14 @@ pub(super) fn fields(event: &mut Event) -> Vec<Field<'_>> {
     }
 }
 
-fn message_of(error: &mut ActivityError) -> Field<'_> {
+fn message_of(error: &mut ActivityError) -> CodedField<'_> {
     let ActivityError { message, kind: _, code: _, retry_after_seconds: _ } = error;
     Text(message)
 }
 
-fn with<'a, const N: usize, const M: usize>(always: [Field<'a>; N], optional: [&'a mut Option<String>; M]) -> Vec<Field<'a>> {
+fn with<'a, const N: usize, const M: usize>(
+    always: [CodedField<'a>; N],
+    optional: [&'a mut Option<String>; M],
+) -> Vec<CodedField<'a>> {
     always.into_iter().chain(optional.into_iter().flatten().map(Text)).collect()
 }

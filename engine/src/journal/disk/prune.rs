@@ -10,7 +10,7 @@ use crate::journal::expiry::Expiry;
 use crate::journal::heads::Heads;
 use crate::journal::log::Log;
 use crate::journal::scan::Scanner;
-use crate::journal::store::Store;
+use crate::journal::store::DerivedStore;
 use crate::journal::{Journal, JournalError, Media, OperationalNote, Position, Pruned, frame};
 use crate::time::Timestamp;
 
@@ -58,7 +58,7 @@ impl DiskJournal {
         while scan.advance()? {
             let Some(header) = scan.header() else { break };
             expiry.header(header.run, header.at, header.ends_run);
-            if (header.global < self.todays_from || Expiry::needs(frame::kind(scan.frame())))
+            if (header.global < self.current_format_from || Expiry::needs(frame::kind(scan.frame())))
                 && let Some(record) = scan.record()?
             {
                 expiry.event(record.run, &record.event);
@@ -90,7 +90,7 @@ impl DiskJournal {
         }
         sync(dir, &*self.log.media())?;
         self.log.switch_to(copy)?;
-        (self.heads, self.todays_from, self.tail) = (heads, 1, None);
+        (self.heads, self.current_format_from, self.tail) = (heads, 1, None);
         self.log.sync_name(dir)
     }
 
@@ -105,8 +105,8 @@ impl DiskJournal {
     }
 
     fn restart_store(&mut self, dir: &Path, notes: Vec<OperationalNote>) -> Result<(), JournalError> {
-        self.store = Store::start(dir, self.log_dir.clone(), self.log.durable(), self.limits)?;
-        self.tell_store();
+        self.store = DerivedStore::start(dir, self.log_dir.clone(), self.log.durable(), self.limits)?;
+        self.notify_store();
         for (count, note) in (1..).zip(notes) {
             let run = note.run;
             self.store.note(note);

@@ -5,10 +5,10 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::{Log, Next};
+use super::{Log, NextRecord};
 use crate::ids::RunId;
 use crate::journal::frame::{self, FrameHeader};
-use crate::journal::generation::Generation;
+use crate::journal::generation::LogGeneration;
 use crate::journal::heads::Heads;
 use crate::journal::scan::Scanner;
 use crate::journal::segment::{self, Position, SEGMENT_HEADER_BYTES};
@@ -49,7 +49,7 @@ impl Log {
     ///
     /// [`Log::sync_name`] must follow before anything is appended.
     pub(crate) fn switch_to(&mut self, copy: Self) -> Result<(), JournalError> {
-        let before = Generation::of(&self.dir);
+        let before = LogGeneration::of(&self.dir);
         if let Err(error) = self.media.exchange(&copy.dir, &self.dir)
             && !before.is_replaced(&self.dir)
         {
@@ -75,12 +75,12 @@ impl Log {
         } else if self.buffer.len() >= WRITE_BYTES {
             self.write_pushed()?;
         }
-        let Next { global, commit, prev } = self.next;
+        let NextRecord { global, commit, prev } = self.next;
         let header = FrameHeader { global, commit, prev, last_of_commit: true, ..*header };
         let begin = self.buffer.len();
         self.buffer.extend_from_slice(bytes);
         header.seal(&mut self.buffer[begin..]).map_err(|e| self.encoding(io::Error::other(e)))?;
-        self.next = Next { global: global + 1, commit: header.next_commit(), prev: frame::hash(&self.buffer[begin..]) };
+        self.next = NextRecord { global: global + 1, commit: header.next_commit(), prev: frame::hash(&self.buffer[begin..]) };
         Ok((header, Position { offset: self.end.offset + begin as u64, ..self.end }))
     }
 

@@ -75,11 +75,11 @@ impl MediaFile for FaultyFile {
 
 const BIG: u64 = 1 << 20;
 
-fn open(dir: &Path, segment_bytes: u64) -> Result<Opened, JournalError> {
+fn open(dir: &Path, segment_bytes: u64) -> Result<OpenedLog, JournalError> {
     open_on(dir, segment_bytes, &Faulty::default())
 }
 
-fn open_on(dir: &Path, segment_bytes: u64, media: &Faulty) -> Result<Opened, JournalError> {
+fn open_on(dir: &Path, segment_bytes: u64, media: &Faulty) -> Result<OpenedLog, JournalError> {
     Log::open(dir.to_owned(), Arc::new(media.clone()), segment_bytes)
 }
 
@@ -154,13 +154,14 @@ fn a_log_cut_at_any_length_opens_with_all_records_before_the_cut() {
         copy(origin.path(), dir.path());
         fs::OpenOptions::new().write(true).open(&last).unwrap().set_len(length).unwrap();
         let kept = ends.iter().filter(|(end, _)| *end <= length).count().saturating_sub(1);
-        let Opened { mut log, cut, heads, .. } = open(dir.path(), BIG).unwrap();
+        let OpenedLog { mut log, cut, heads, .. } = open(dir.path(), BIG).unwrap();
         let good = all - (ends.len() - 1 - kept) as u64;
         assert_eq!(log.durable().global, good, "cut to {length}");
         let bytes = length - ends.iter().map(|(end, _)| *end).filter(|end| *end <= length).max().unwrap_or(0);
         let header_gone = length < SEGMENT_HEADER_BYTES as u64;
-        let said = (bytes > 0 || header_gone).then(|| RecoveryNote::TailCut { segment: last.clone(), bytes, last_good: good });
-        assert_eq!(cut, said, "cut to {length}");
+        let reported =
+            (bytes > 0 || header_gone).then(|| RecoveryNote::TailCut { segment: last.clone(), bytes, last_good: good });
+        assert_eq!(cut, reported, "cut to {length}");
         // It goes on where it was cut, also in the middle of a commit, and can be opened again.
         let next = heads.next_seq(RunId::from_bytes([9; 16]));
         log.append(&[event(9, next)]).map(Iterator::count).unwrap();
@@ -185,7 +186,7 @@ fn a_flip_in_the_last_commit_is_cut_and_one_before_it_is_damage() {
         fs::write(&path, bytes).unwrap();
         let good = ends.iter().filter(|(end, _)| *end <= at).count() as u64 - 1;
         match open(dir.path(), BIG) {
-            Ok(Opened { log, cut, .. }) => {
+            Ok(OpenedLog { log, cut, .. }) => {
                 assert!(at >= last_commit, "byte {at} was acknowledged before a later commit");
                 assert_eq!(log.durable().global, good);
                 assert!(matches!(cut, Some(RecoveryNote::TailCut { last_good, .. }) if last_good == good));
@@ -243,7 +244,7 @@ fn a_crash_between_creating_a_segment_and_its_header_loses_nothing() {
         let records = log.durable().global;
         drop(log);
         fs::write(segment::path(dir.path(), 2), vec![0; bytes]).unwrap();
-        let Opened { mut log, cut, .. } = open(dir.path(), 1_000).unwrap();
+        let OpenedLog { mut log, cut, .. } = open(dir.path(), 1_000).unwrap();
         let segment = segment::path(dir.path(), 2);
         assert_eq!(cut, Some(RecoveryNote::TailCut { segment, bytes: bytes as u64, last_good: records }));
         log.append(&[event(9, 1)]).map(Iterator::count).unwrap();

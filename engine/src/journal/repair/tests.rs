@@ -8,7 +8,7 @@ use crate::journal::{DiskJournal, Journal, JournalReader};
 use crate::time::{Clock, SystemClock};
 
 /// Directories that go away before one of the changes, and remember what was not synced until then.
-struct Brittle {
+struct FaultyDirectories {
     changes_left: usize,
     unsynced: Vec<Unsynced>,
     graves: PathBuf,
@@ -28,7 +28,7 @@ enum Undo {
     Removed { grave: PathBuf, dir: PathBuf },
 }
 
-impl Brittle {
+impl FaultyDirectories {
     fn ending_after(changes_left: usize, graves: &Path) -> Self {
         Self { changes_left, unsynced: Vec::new(), graves: graves.to_owned() }
     }
@@ -83,7 +83,7 @@ fn crash(action: &'static str) -> JournalError {
     JournalError::io(action, Path::new("anything"), io::Error::other("the machine is gone"))
 }
 
-impl Directories for Brittle {
+impl Directories for FaultyDirectories {
     fn make(&mut self, dir: &Path) -> Result<(), JournalError> {
         self.change()?;
         self.remember_in_parent(dir, Undo::MadeDirectory);
@@ -218,8 +218,8 @@ fn a_repair_that_is_cut_off_anywhere_leaves_the_old_log_or_the_new_one() {
                 let before = contents(&dir.path().join("log"));
                 let repair = examined(dir.path()).unwrap();
                 let loss = repair.loss().clone();
-                let mut brittle = Brittle::ending_after(changes, graves.path());
-                let done = repair.carry_out_with(&mut brittle, "ada", Timestamp::from_micros(2)).is_ok();
+                let mut brittle = FaultyDirectories::ending_after(changes, graves.path());
+                let done = repair.apply_with(&mut brittle, "ada", Timestamp::from_micros(2)).is_ok();
                 if power {
                     brittle.cut_power(exchanged);
                 }
@@ -229,8 +229,8 @@ fn a_repair_that_is_cut_off_anywhere_leaves_the_old_log_or_the_new_one() {
                 assert!(new || !done, "{when}: a repair that was reported is there");
                 // Whatever is left, the next repair ends it.
                 if let Some(again) = examined(dir.path()) {
-                    let mut whole = Brittle::ending_after(usize::MAX, graves.path());
-                    again.carry_out_with(&mut whole, "ada", Timestamp::from_micros(3)).unwrap();
+                    let mut whole = FaultyDirectories::ending_after(usize::MAX, graves.path());
+                    again.apply_with(&mut whole, "ada", Timestamp::from_micros(3)).unwrap();
                     assert!(assert_old_or_new(dir.path(), &before, &loss, &format!("{when}, again")));
                     assert_eq!(damaged_dirs(dir.path()).unwrap().len(), 1, "{when}: the leftovers are gone");
                     assert!(!dir.path().join("log.repaired").exists(), "{when}");
@@ -254,7 +254,7 @@ fn what_was_moved_aside_is_never_removed() {
         let last = bytes.len() - 1;
         bytes[last] ^= 1;
         fs::write(&path, bytes).unwrap();
-        let repaired = examined(dir.path()).unwrap().carry_out("ada", Timestamp::from_micros(2)).unwrap();
+        let repaired = examined(dir.path()).unwrap().apply("ada", Timestamp::from_micros(2)).unwrap();
         assert_eq!(repaired.moved_to, dir.path().join(format!("log.damaged-{repairs}")));
         // A person packs the files; the directory is theirs.
         fs::rename(repaired.moved_to.join("00000002.seg"), repaired.moved_to.join("packed")).unwrap();

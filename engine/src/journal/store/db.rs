@@ -47,7 +47,7 @@ pub(super) struct Checkpoint {
 
 /// A chunk of records that becomes visible as one.
 #[derive(Default)]
-pub(super) struct Chunk(sled::Batch);
+pub(super) struct StoreBatch(sled::Batch);
 
 /// The open store.
 pub(super) struct Db {
@@ -57,7 +57,7 @@ pub(super) struct Db {
 }
 
 /// Looks at a key and its value.
-type Look<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Result<(), Damaged>;
+type EntryVisitor<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Result<(), Damaged>;
 
 type HeadLayout = (u64, u64, u64, u64, u8);
 type CheckpointLayout = (u64, RecordHash, (u64, u64), (u64, u64));
@@ -66,7 +66,7 @@ const CHECKPOINT_BYTES: usize = 72;
 
 impl Db {
     /// Opens the store, or makes an empty one, on a thread that can be left behind: sled hangs on some damaged files.
-    pub(super) fn open(path: &Path, patience: Duration) -> Result<Self, Damaged> {
+    pub(super) fn open(path: &Path, timeout: Duration) -> Result<Self, Damaged> {
         let (done, opened) = sync_channel(1);
         let path = path.to_owned();
         let open = move || {
@@ -77,7 +77,7 @@ impl Db {
         };
         let started = std::thread::Builder::new().name("windlass-store-opener".to_owned()).spawn(open);
         started.map_err(|e| Damaged(format!("opening it: {e}")))?;
-        opened.recv_timeout(patience).unwrap_or_else(|_| Err(Damaged(format!("opening it timed out after {patience:?}"))))
+        opened.recv_timeout(timeout).unwrap_or_else(|_| Err(Damaged(format!("opening it timed out after {timeout:?}"))))
     }
 
     fn open_here(path: &Path) -> Result<Self, Damaged> {
@@ -112,7 +112,7 @@ impl Db {
     }
 
     /// How many events there are, which takes a walk over all of them; `each` looks at every one.
-    pub(super) fn walk(&self, each: Look<'_>) -> Result<u64, Damaged> {
+    pub(super) fn walk(&self, each: EntryVisitor<'_>) -> Result<u64, Damaged> {
         let mut count = 0;
         let mut damage = None;
         guard("reading its events", || {
@@ -132,24 +132,24 @@ impl Db {
         damage.map_or(Ok(count), Err)
     }
 
-    pub(super) fn apply(&self, chunk: Chunk) -> Result<(), Damaged> {
+    pub(super) fn apply(&self, chunk: StoreBatch) -> Result<(), Damaged> {
         guard("writing to it", || self.events.apply_batch(chunk.0))
     }
 
     /// Up to `most` of a run's events from one on, each with the place its key says.
-    pub(super) fn page(&self, run: RunId, from: u64, most: usize) -> Result<Vec<(u64, Vec<u8>)>, Damaged> {
+    pub(super) fn page(&self, run: RunId, from: u64, max: usize) -> Result<Vec<(u64, Vec<u8>)>, Damaged> {
         guard("reading a run", || {
             let range = key(run, from)..=key(run, u64::MAX);
-            let pairs = self.events.range(range).take(most);
+            let pairs = self.events.range(range).take(max);
             pairs.map(|pair| pair.map(|(key, value)| (seq_of(&key), value.to_vec()))).collect()
         })
     }
 
     /// Adds a note and removes the one that falls off the end.
-    pub(super) fn add_note(&self, run: RunId, number: u64, most: usize, note: &[u8]) -> Result<(), Damaged> {
+    pub(super) fn add_note(&self, run: RunId, number: u64, max: usize, note: &[u8]) -> Result<(), Damaged> {
         guard("writing a note", || {
             self.ops.insert(key(run, number), note)?;
-            if let Some(old) = number.checked_sub(most as u64) {
+            if let Some(old) = number.checked_sub(max as u64) {
                 self.ops.remove(key(run, old))?;
             }
             Ok(())
@@ -185,7 +185,7 @@ impl Db {
     }
 }
 
-impl Chunk {
+impl StoreBatch {
     pub(super) fn event(&mut self, run: RunId, seq: u64, frame: &[u8]) {
         self.0.insert(&key(run, seq)[..], frame);
     }

@@ -8,10 +8,10 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TryRecvError};
 use std::time::{Duration, Instant};
 
-use super::db::{self, Checkpoint, Chunk, Damaged, Db};
-use super::{Limits, Page, Report, Request, Shared, mark};
+use super::db::{self, Checkpoint, Damaged, Db, StoreBatch};
+use super::{Page, StoreLimits, StoreReport, StoreRequest, StoreSignals, mark};
 use crate::ids::RunId;
-use crate::journal::frame::{self, Checked};
+use crate::journal::frame::{self, FrameCheck};
 use crate::journal::heads::Heads;
 use crate::journal::scan::{self, Scanner};
 use crate::journal::segment::Position;
@@ -21,7 +21,7 @@ use crate::journal::{JournalError, OperationalNote, RecoveryNote};
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// So long the store is behind at most while the log does not pause.
-const LONGEST_LAG: Duration = Duration::from_secs(1);
+const MAX_LAG: Duration = Duration::from_secs(1);
 
 /// A third of the worker's share of a busy core.
 const NICENESS: i32 = 5;
@@ -36,11 +36,11 @@ const FULL_CHECK_RECORDS: u64 = 20_000;
 const CLOSE_RECORDS: u64 = 1_000;
 
 /// The store's thread.
-pub(super) struct Follower {
+pub(super) struct StoreFollower {
     dir: PathBuf,
     log_dir: PathBuf,
-    shared: Arc<Shared>,
-    limits: Limits,
+    shared: Arc<StoreSignals>,
+    limits: StoreLimits,
     /// `None` once it could not be rebuilt either.
     db: Option<Db>,
     heads: Heads,
@@ -49,8 +49,8 @@ pub(super) struct Follower {
     next_note: HashMap<RunId, u64>,
 }
 
-impl Follower {
-    pub(super) fn new(dir: PathBuf, log_dir: PathBuf, shared: Arc<Shared>, limits: Limits) -> Self {
+impl StoreFollower {
+    pub(super) fn new(dir: PathBuf, log_dir: PathBuf, shared: Arc<StoreSignals>, limits: StoreLimits) -> Self {
         Self {
             scan: Scanner::new(log_dir.clone(), Position::START),
             dir,
@@ -65,7 +65,7 @@ impl Follower {
     }
 
     /// Lives until the worker closes its side.
-    pub(super) fn run(mut self, requests: &Receiver<Request>, report: &SyncSender<Report>) {
+    pub(super) fn run(mut self, requests: &Receiver<StoreRequest>, report: &SyncSender<StoreReport>) {
         // What is derived gives way to the worker; on Linux this is the thread's own niceness.
         let _ = rustix::process::nice(NICENESS);
         let Some(first) = self.until_needed(requests) else { return };
@@ -81,7 +81,7 @@ impl Follower {
             if durable != seen {
                 (seen, changed) = (durable, now);
             }
-            hurry |= self.behind() && (now - changed >= PAUSE || now - since >= LONGEST_LAG);
+            hurry |= self.behind() && (now - changed >= PAUSE || now - since >= MAX_LAG);
             let request = if hurry {
                 self.apply_chunk();
                 if !self.behind() {
@@ -104,18 +104,18 @@ impl Follower {
 
     /// Waits until the store is asked for, or there is one and the log grows. Until then only its mark follows the log: sled
     /// takes megabytes, and the second core from the first replays.
-    fn until_needed(&self, requests: &Receiver<Request>) -> Option<Request> {
+    fn until_needed(&self, requests: &Receiver<StoreRequest>) -> Option<StoreRequest> {
         let path = self.path();
         loop {
             let (request, durable) = (requests.recv().ok()?, self.shared.durable());
-            let marked = matches!(request, Request::Wake)
+            let marked = matches!(request, StoreRequest::Wake)
                 && mark::is_alone(&path)
                 && mark::check(&path, &self.log_dir, durable).is_ok()
                 && mark::write(&path, durable).is_ok();
             if !marked {
                 return Some(request);
             }
-            if let Ok(request) = requests.recv_timeout(LONGEST_LAG) {
+            if let Ok(request) = requests.recv_timeout(MAX_LAG) {
                 return Some(request);
             }
             self.shared.asleep.store(true, Ordering::SeqCst);
@@ -125,7 +125,7 @@ impl Follower {
     }
 
     /// Waits for a request; the worker sends one when the log has grown.
-    fn sleep(&self, requests: &Receiver<Request>) -> Result<Request, bool> {
+    fn sleep(&self, requests: &Receiver<StoreRequest>) -> Result<StoreRequest, bool> {
         self.shared.asleep.store(true, Ordering::SeqCst);
         if self.behind() {
             return Err(false);
@@ -137,28 +137,28 @@ impl Follower {
         self.db.is_some() && self.applied < self.shared.durable().global
     }
 
-    fn serve(&mut self, request: Request) {
+    fn serve(&mut self, request: StoreRequest) {
         match request {
-            Request::Wake | Request::Open => {}
-            Request::Note(note) => self.add_note(&note),
-            Request::Notes(run, reply) => {
+            StoreRequest::Wake | StoreRequest::Open => {}
+            StoreRequest::Note(note) => self.add_note(&note),
+            StoreRequest::Notes(run, reply) => {
                 let notes = self.attempt(|db| db.notes(run)).unwrap_or_default();
                 // Notes are lost without harm, so a damaged one is passed over.
                 let _ = reply.send(notes.iter().filter_map(|note| serde_json::from_slice(note).ok()).collect());
             }
-            Request::Replay { run, last_seq, pages } => self.replay(run, last_seq, &pages),
+            StoreRequest::Replay { run, last_seq, pages } => self.replay(run, last_seq, &pages),
         }
     }
 
     fn add_note(&mut self, note: &OperationalNote) {
         let Ok(text) = serde_json::to_vec(note) else { return };
-        let (run, most) = (note.run, self.limits.notes_per_run);
+        let (run, max) = (note.run, self.limits.notes_per_run);
         let next = match self.next_note.get(&run) {
             Some(next) => Some(*next),
             None => self.attempt(|db| db.next_note(run)),
         };
         let Some(next) = next else { return };
-        if self.attempt(|db| db.add_note(run, next, most, &text)).is_some() {
+        if self.attempt(|db| db.add_note(run, next, max, &text)).is_some() {
             self.next_note.insert(run, next + 1);
         }
     }
@@ -224,9 +224,9 @@ impl Follower {
         }
     }
 
-    fn next_chunk(&mut self) -> Result<Option<(Chunk, u64)>, Stopped> {
+    fn next_chunk(&mut self) -> Result<Option<(StoreBatch, u64)>, Stopped> {
         self.scan.extend(self.shared.durable().end);
-        let mut chunk = Chunk::default();
+        let mut chunk = StoreBatch::default();
         let mut runs = HashSet::new();
         let mut last = None;
         let mut frame = Vec::new();
@@ -253,10 +253,10 @@ impl Follower {
     }
 
     /// Opens the store and compares it with the log.
-    fn open(&mut self) -> Report {
+    fn open(&mut self) -> StoreReport {
         let durable = self.shared.durable().global;
         let existed = self.path().exists();
-        let mut report = Report::default();
+        let mut report = StoreReport::default();
         let why = match self.open_sound(&mut report) {
             Ok(()) if durable == self.applied => return report,
             Ok(()) if existed => {
@@ -274,13 +274,13 @@ impl Follower {
             Some(_) => RecoveryNote::StoreRebuilt { reason: why, records: durable, moved_to },
             None => RecoveryNote::StoreLost { reason: why },
         };
-        Report { notes: vec![note], ..Report::default() }
+        StoreReport { notes: vec![note], ..StoreReport::default() }
     }
 
-    fn open_sound(&mut self, report: &mut Report) -> Result<(), Damaged> {
+    fn open_sound(&mut self, report: &mut StoreReport) -> Result<(), Damaged> {
         mark::check(&self.path(), &self.log_dir, self.shared.durable())?;
         mark::remove(&self.path());
-        let db = self.db.insert(Db::open(&self.dir.join("store"), self.limits.patience)?);
+        let db = self.db.insert(Db::open(&self.dir.join("store"), self.limits.timeout)?);
         let Some(checkpoint) = db.checkpoint()? else { return Ok(()) };
         let durable = self.shared.durable().global;
         if checkpoint.global > durable {
@@ -332,7 +332,7 @@ impl Follower {
         self.next_note.clear();
         self.scan = Scanner::new(self.log_dir.clone(), Position::START);
         let moved = move_aside(&self.dir, &self.path());
-        match moved.as_ref().map_err(|e| Damaged(e.to_string())).and_then(|_| Db::open(&self.path(), self.limits.patience)) {
+        match moved.as_ref().map_err(|e| Damaged(e.to_string())).and_then(|_| Db::open(&self.path(), self.limits.timeout)) {
             Ok(db) => self.db = Some(db),
             Err(Damaged(why)) => self.lose(&why),
         }
@@ -391,7 +391,7 @@ fn check_all(db: &Db, heads: &Heads, records: u64) -> Result<(), Damaged> {
 
 fn is_event(bytes: &[u8], run: RunId, seq: u64) -> bool {
     match frame::check(bytes) {
-        Checked::Whole(header) => header.run == run && header.seq == seq && header.frame_bytes() == bytes.len(),
-        Checked::Short(_) | Checked::Bad(_) | Checked::Newer { .. } => false,
+        FrameCheck::Whole(header) => header.run == run && header.seq == seq && header.frame_bytes() == bytes.len(),
+        FrameCheck::Short(_) | FrameCheck::Bad(_) | FrameCheck::Newer { .. } => false,
     }
 }

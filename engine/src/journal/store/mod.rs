@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use super::frame::{self, Checked};
+use super::frame::{self, FrameCheck};
 use super::heads::Head;
 use super::log::Durable;
 use super::segment::Position;
@@ -25,34 +25,34 @@ const QUEUE: usize = 1_024;
 
 /// What the store may take.
 #[derive(Clone, Copy)]
-pub(crate) struct Limits {
+pub(crate) struct StoreLimits {
     /// How many notes of a run are kept.
     pub(crate) notes_per_run: usize,
     /// A store that does not answer for so long is given up: sled can hang on a damaged file, and the log has everything.
-    pub(crate) patience: Duration,
+    pub(crate) timeout: Duration,
 }
 
 /// The worker's side of the store.
-pub(crate) struct Store {
-    requests: Option<SyncSender<Request>>,
-    shared: Arc<Shared>,
-    report: OnceLock<Report>,
-    reports: Mutex<Receiver<Report>>,
+pub(crate) struct DerivedStore {
+    requests: Option<SyncSender<StoreRequest>>,
+    shared: Arc<StoreSignals>,
+    report: OnceLock<StoreReport>,
+    reports: Mutex<Receiver<StoreReport>>,
     thread: Option<(JoinHandle<()>, Receiver<()>)>,
-    patience: Duration,
+    timeout: Duration,
     given_up: AtomicBool,
     wanted: bool,
 }
 
 /// What the log's side tells the store's thread without waking it.
-struct Shared {
+struct StoreSignals {
     durable: Mutex<Durable>,
     asleep: AtomicBool,
 }
 
 /// What opening the store found.
 #[derive(Clone, Default, Debug)]
-pub(crate) struct Report {
+pub(crate) struct StoreReport {
     pub(crate) notes: Vec<RecoveryNote>,
     /// Where the log goes on behind what the store held, if it held anything.
     pub(crate) applied: Option<Position>,
@@ -63,7 +63,7 @@ pub(crate) struct Report {
 /// Records as they stand in the log, or why the store can't give them.
 type Page = Result<Vec<Vec<u8>>, String>;
 
-enum Request {
+enum StoreRequest {
     /// The log has grown.
     Wake,
     Open,
@@ -76,14 +76,14 @@ enum Request {
     },
 }
 
-impl Store {
+impl DerivedStore {
     /// Starts the thread; the store is opened on it when it is first needed.
-    pub(crate) fn start(dir: &Path, log_dir: PathBuf, durable: Durable, limits: Limits) -> Result<Self, JournalError> {
-        let shared = Arc::new(Shared { durable: Mutex::new(durable), asleep: AtomicBool::new(true) });
+    pub(crate) fn start(dir: &Path, log_dir: PathBuf, durable: Durable, limits: StoreLimits) -> Result<Self, JournalError> {
+        let shared = Arc::new(StoreSignals { durable: Mutex::new(durable), asleep: AtomicBool::new(true) });
         let (requests, queue) = sync_channel(QUEUE);
         let (report, reports) = sync_channel(1);
         let (done, when_done) = sync_channel(1);
-        let follower = follow::Follower::new(dir.to_owned(), log_dir, Arc::clone(&shared), limits);
+        let follower = follow::StoreFollower::new(dir.to_owned(), log_dir, Arc::clone(&shared), limits);
         let thread = std::thread::Builder::new()
             .name("windlass-store".to_owned())
             .spawn(move || {
@@ -97,22 +97,22 @@ impl Store {
             report: OnceLock::new(),
             reports: Mutex::new(reports),
             thread: Some((thread, when_done)),
-            patience: limits.patience,
+            timeout: limits.timeout,
             given_up: AtomicBool::new(false),
             wanted: false,
         })
     }
 
     /// What opening the store found; waits for it.
-    pub(crate) fn report(&self) -> &Report {
+    pub(crate) fn report(&self) -> &StoreReport {
         self.report.get_or_init(|| {
-            self.try_send(Request::Open);
+            self.try_send(StoreRequest::Open);
             let reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
             // It may give up opening one store, and make another.
-            reports.recv_timeout(self.patience * 2).unwrap_or_else(|_| {
+            reports.recv_timeout(self.timeout * 2).unwrap_or_else(|_| {
                 self.given_up.store(true, Ordering::Relaxed);
                 let reason = "it does not answer".to_owned();
-                Report { notes: vec![RecoveryNote::StoreLost { reason }], ..Report::default() }
+                StoreReport { notes: vec![RecoveryNote::StoreLost { reason }], ..StoreReport::default() }
             })
         })
     }
@@ -121,14 +121,14 @@ impl Store {
     pub(crate) fn follow(&self, durable: Durable) {
         self.shared.set(durable);
         if self.shared.asleep.swap(false, Ordering::SeqCst) {
-            self.try_send(Request::Wake);
+            self.try_send(StoreRequest::Wake);
         }
     }
 
     /// Has the store made if there is none yet; never waits.
     pub(crate) fn want(&mut self) {
         self.wanted = true;
-        self.try_send(Request::Open);
+        self.try_send(StoreRequest::Open);
     }
 
     pub(crate) fn is_wanted(&self) -> bool {
@@ -137,16 +137,16 @@ impl Store {
 
     /// Adds a note, or drops it when the store is busy.
     pub(crate) fn note(&self, note: OperationalNote) {
-        self.try_send(Request::Note(note));
+        self.try_send(StoreRequest::Note(note));
     }
 
     /// The notes of a run, oldest first; none if the store is lost.
     pub(crate) fn notes(&self, run: RunId) -> Vec<OperationalNote> {
         let (reply, notes) = sync_channel(1);
-        if !self.send(Request::Notes(run, reply)) {
+        if !self.send(StoreRequest::Notes(run, reply)) {
             return Vec::new();
         }
-        notes.recv_timeout(self.patience).unwrap_or_default()
+        notes.recv_timeout(self.timeout).unwrap_or_default()
     }
 
     /// Hands over a run's records as far as the store has them; the answer is the next event that it did not give. All of them
@@ -159,11 +159,11 @@ impl Store {
     ) -> Result<ControlFlow<(), u64>, JournalError> {
         let mut next = 1;
         let (pages, replies) = sync_channel(4);
-        if !self.send(Request::Replay { run, last_seq, pages }) {
+        if !self.send(StoreRequest::Replay { run, last_seq, pages }) {
             return Ok(ControlFlow::Continue(next));
         }
         loop {
-            let frames = match replies.recv_timeout(self.patience) {
+            let frames = match replies.recv_timeout(self.timeout) {
                 Ok(Ok(frames)) => frames,
                 Ok(Err(why)) => {
                     tracing::warn!(%run, why, "the store could not replay a run; it is read from the log");
@@ -190,31 +190,31 @@ impl Store {
         self.requests = None;
         if let Some((thread, when_done)) = self.thread.take()
             && !self.given_up.load(Ordering::Relaxed)
-            && when_done.recv_timeout(self.patience).is_ok()
+            && when_done.recv_timeout(self.timeout).is_ok()
         {
             let _ = thread.join();
         }
     }
 
-    fn try_send(&self, request: Request) {
+    fn try_send(&self, request: StoreRequest) {
         if let Some(requests) = &self.requests {
             let _ = requests.try_send(request);
         }
     }
 
-    fn send(&self, request: Request) -> bool {
+    fn send(&self, request: StoreRequest) -> bool {
         // The queue is full only of notes, and only for as long as the thread is alive and busy.
         !self.given_up.load(Ordering::Relaxed) && self.requests.as_ref().is_some_and(|requests| requests.send(request).is_ok())
     }
 }
 
-impl Drop for Store {
+impl Drop for DerivedStore {
     fn drop(&mut self) {
         self.close();
     }
 }
 
-impl Shared {
+impl StoreSignals {
     fn durable(&self) -> Durable {
         *self.durable.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -227,9 +227,9 @@ impl Shared {
 /// The record, if the bytes are that event; anything else is left to the log to explain.
 fn decode(run: RunId, seq: u64, bytes: &[u8]) -> Option<Record> {
     match frame::check(bytes) {
-        Checked::Whole(header) if header.run == run && header.seq == seq && header.frame_bytes() == bytes.len() => {
+        FrameCheck::Whole(header) if header.run == run && header.seq == seq && header.frame_bytes() == bytes.len() => {
             frame::record(&header, bytes, JournalFormat::CURRENT).ok()
         }
-        Checked::Whole(_) | Checked::Short(_) | Checked::Bad(_) | Checked::Newer { .. } => None,
+        FrameCheck::Whole(_) | FrameCheck::Short(_) | FrameCheck::Bad(_) | FrameCheck::Newer { .. } => None,
     }
 }

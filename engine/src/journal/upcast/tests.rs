@@ -17,7 +17,7 @@ use crate::journal::{
     Damage, DiskJournal, Examined, Journal, JournalError, JournalOptions, JournalReader, ReplaySource, examine, refuse_newer,
     verify,
 };
-use crate::mirror::{Directory, MirrorTarget, read_directory};
+use crate::replica::{Directory, ReplicaTarget, read_directory};
 use crate::time::{Clock, SystemClock, Timestamp};
 
 fn run() -> RunId {
@@ -149,12 +149,12 @@ fn wrap<const NUMBER: u32>(event: &mut Value) -> Result<(), String> {
 /// Seen to fail with the steps applied in the wrong order, and with one too few passed over.
 #[test]
 fn an_event_takes_the_steps_that_are_ahead_of_it_in_order() {
-    let steps: [Step; 3] = [wrap::<1>, wrap::<2>, wrap::<0>];
-    assert_eq!(raised_by(&steps[..2], "0", 0), Ok(Cow::Owned("[[0,1],2]".to_owned())));
-    assert_eq!(raised_by(&steps[..2], "0", 1), Ok(Cow::Owned("[0,2]".to_owned())));
-    assert_eq!(raised_by(&steps[..2], " 0", 2), Ok(Cow::Borrowed(" 0")));
-    assert_eq!(raised_by(&steps, "0", 0), Err("no".to_owned()));
-    assert!(raised_by(&steps, "0 0", 0).is_err());
+    let steps: [Upcaster; 3] = [wrap::<1>, wrap::<2>, wrap::<0>];
+    assert_eq!(upcast_with(&steps[..2], "0", 0), Ok(Cow::Owned("[[0,1],2]".to_owned())));
+    assert_eq!(upcast_with(&steps[..2], "0", 1), Ok(Cow::Owned("[0,2]".to_owned())));
+    assert_eq!(upcast_with(&steps[..2], " 0", 2), Ok(Cow::Borrowed(" 0")));
+    assert_eq!(upcast_with(&steps, "0", 0), Err("no".to_owned()));
+    assert!(upcast_with(&steps, "0 0", 0).is_err());
 }
 
 /// Seen to fail with every segment taken for one of today's format.
@@ -240,7 +240,7 @@ fn an_event_that_no_step_can_raise_is_damage_with_its_place() {
     // A repair keeps what is good as it is, and says what it has to say in a segment of its own.
     let before = segments(dir.path());
     let Examined::Damaged(repair) = examine(dir.path(), Timestamp::from_micros(5)).unwrap() else { panic!("it is damaged") };
-    let repaired = repair.carry_out("ada", Timestamp::from_micros(5)).unwrap();
+    let repaired = repair.apply("ada", Timestamp::from_micros(5)).unwrap();
     assert_eq!(repaired.paused, [run()]);
     let after = segments(dir.path());
     assert_eq!((after.len(), &after[0], &after[1][..]), (3, &before[0], &before[1][..second]));

@@ -22,7 +22,7 @@ fn examined(dir: &Path) -> Repair {
 
 fn repair(dir: &Path) -> (Loss, Repaired) {
     let repair = examined(dir);
-    (repair.loss().clone(), repair.carry_out("ada@bastion", Timestamp::from_micros(5)).unwrap())
+    (repair.loss().clone(), repair.apply("ada@bastion", Timestamp::from_micros(5)).unwrap())
 }
 
 fn records(dir: &Path) -> Vec<Record> {

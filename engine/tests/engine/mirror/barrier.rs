@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use windlass_engine::control::What;
-use windlass_engine::mirror::{Demand, MirrorState, MirrorWatch};
+use windlass_engine::control::Action;
+use windlass_engine::replica::{BarrierCondition, ReplicaState, ReplicaWatch};
 use windlass_engine::{RunId, Until, Update, WorkerHandle, WorkerOptions, WorkflowContext, WorkflowResult};
 
 use crate::mirror::rig::{Fault, Rig, Shelf, until_held};
@@ -31,12 +31,13 @@ impl Scene {
     /// Starts the run, or takes it up, under a worker that stays while `act` looks at it.
     async fn during<T>(
         &mut self,
-        demand: Demand,
+        demand: BarrierCondition,
         first: bool,
-        act: impl AsyncFnOnce(&Self, WorkerHandle, MirrorWatch, RunId) -> T,
+        act: impl AsyncFnOnce(&Self, WorkerHandle, ReplicaWatch, RunId) -> T,
     ) -> T {
         self.rig.open();
-        let follower = self.rig.follower(self.shelf.clone(), &MirrorState::default()).required(demand == Demand::Holds);
+        let follower =
+            self.rig.follower(self.shelf.clone(), &ReplicaState::default()).required(demand == BarrierCondition::Holds);
         let watch = follower.watch();
         let following = tokio::spawn(follower.run());
         let options = WorkerOptions { until: Until::Stopped, barrier: Some(watch.barrier(demand)), ..WorkerOptions::default() };
@@ -46,7 +47,7 @@ impl Scene {
         let working = tokio::spawn(worker.run());
         let run = request.run;
         if first {
-            handle.tell(request).await.unwrap().unwrap();
+            handle.send(request).await.unwrap().unwrap();
         }
         let result = act(self, handle.clone(), watch, run).await;
         handle.stop();
@@ -67,7 +68,7 @@ async fn with_the_mirror_stuck_nothing_is_touched_and_when_it_comes_back_the_run
     let mut scene = Scene::new();
     scene.shelf.plan(&[Fault::None, Fault::Hang]);
     scene
-        .during(Demand::Holds, true, async |scene, handle, watch, run| {
+        .during(BarrierCondition::Holds, true, async |scene, handle, watch, run| {
             let mut updates = handle.watch();
             minutes(30).await;
             assert!(scene.bench.touched().is_empty());
@@ -76,8 +77,8 @@ async fn with_the_mirror_stuck_nothing_is_touched_and_when_it_comes_back_the_run
             assert!(progress[0].text.starts_with("waiting for the mirror to catch up: it does not answer"), "{progress:?}");
             let said = std::iter::from_fn(|| updates.try_recv().ok()).any(|update| matches!(update, Update::Progress(_)));
             assert!(said, "whoever watches hears of it");
-            let note = signed(run, What::Note { text: "waiting".to_owned() });
-            handle.tell(note).await.unwrap().unwrap();
+            let note = signed(run, Action::Note { text: "waiting".to_owned() });
+            handle.send(note).await.unwrap().unwrap();
             scene.shelf.let_go();
             minutes(5).await;
             assert_eq!(scene.bench.touched(), ["kick", "after"]);
@@ -94,13 +95,13 @@ async fn a_pause_holds_while_the_mirror_is_waited_for_and_after_it_came_back() {
     let mut scene = Scene::new();
     scene.shelf.plan(&[Fault::None, Fault::Hang]);
     scene
-        .during(Demand::Holds, true, async |scene, handle, _, run| {
+        .during(BarrierCondition::Holds, true, async |scene, handle, _, run| {
             minutes(2).await;
-            handle.tell(signed(run, What::Pause)).await.unwrap().unwrap();
+            handle.send(signed(run, Action::Pause)).await.unwrap().unwrap();
             scene.shelf.let_go();
             minutes(5).await;
             assert!(scene.bench.touched().is_empty());
-            handle.tell(signed(run, What::Unpause)).await.unwrap().unwrap();
+            handle.send(signed(run, Action::Unpause)).await.unwrap().unwrap();
             minutes(5).await;
             assert_eq!(scene.bench.touched(), ["kick", "after"]);
         })
@@ -112,7 +113,7 @@ async fn a_worker_that_waits_for_the_mirror_stops_at_once_and_the_next_one_looks
     let mut scene = Scene::new();
     scene.shelf.plan(&[Fault::None, Fault::Hang]);
     let waited = scene
-        .during(Demand::Holds, true, async |scene, handle, _, _| {
+        .during(BarrierCondition::Holds, true, async |scene, handle, _, _| {
             minutes(3).await;
             handle.stop();
             tokio::task::yield_now().await;
@@ -122,7 +123,7 @@ async fn a_worker_that_waits_for_the_mirror_stops_at_once_and_the_next_one_looks
     assert!(scene.bench.elapsed() < waited + Duration::from_secs(5), "no grace is given to what never began");
     assert!(scene.bench.touched().is_empty());
     scene
-        .during(Demand::Holds, false, async |scene, _, watch, _| {
+        .during(BarrierCondition::Holds, false, async |scene, _, watch, _| {
             minutes(5).await;
             assert_eq!(scene.bench.touched(), ["kick", "after"]);
             until_held(&watch, 1).await;
@@ -136,7 +137,7 @@ async fn a_mirror_that_was_required_is_told_so_before_anything_is_changed_withou
     let mut scene = Scene::new();
     scene.shelf.plan(&[Fault::Before; 6]);
     scene
-        .during(Demand::KnowsItIsNotRequired, true, async |scene, _, _, _| {
+        .during(BarrierCondition::KnowsItIsNotRequired, true, async |scene, _, _, _| {
             tokio::time::sleep(Duration::from_secs(62)).await;
             assert!(scene.bench.touched().is_empty() && scene.shelf.required().is_none());
             minutes(5).await;
@@ -155,7 +156,7 @@ async fn a_mirror_that_is_not_required_holds_nothing_back() {
     let options = WorkerOptions::default();
     let worker = scene.bench.worker_on(Box::new(scene.rig.journal.take().unwrap()), options);
     let (handle, request) = (worker.handle(), scene.bench.start_request("procedure", 1));
-    futures::future::join(handle.tell(request), worker.run()).await.1.unwrap();
+    futures::future::join(handle.send(request), worker.run()).await.1.unwrap();
     assert_eq!(scene.bench.touched(), ["kick", "after"]);
     following.abort();
 }

@@ -1,6 +1,6 @@
 //! A run's history in pieces: none too large, all of it there again, and no piece that is not as it was written.
 
-use windlass_engine::mirror::{Chunk, Growth, events, grow};
+use windlass_engine::replica::{Chunk, Growth, events, grow};
 use windlass_engine::{Event, NewEvent, Record};
 
 use crate::mirror::rig::{Dice, event, run};

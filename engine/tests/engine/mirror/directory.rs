@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 
 use windlass_engine::NewEvent;
 use windlass_engine::journal::{FileSystem, JournalReader, Media, MediaFile};
-use windlass_engine::mirror::{Directory, MirrorCopy, MirrorError, MirrorTarget as _, adoptable, read_directory};
+use windlass_engine::replica::{Directory, ReplicaCopy, ReplicaError, ReplicaTarget as _, adoptable, read_directory};
 
 use crate::mirror::rig::{Dice, Rig, by_run, event, run, until, until_held};
 use crate::support::seeds::seeds;
@@ -150,7 +150,7 @@ async fn a_mirror_is_a_journal_that_can_be_read_and_says_what_it_is() {
     let (mut rig, disk) = (Rig::new(), Disk::default());
     rig.append(&[event(1, 1), event(2, 1), event(1, 2)]);
     rig.append(&[NewEvent { event: ended(), ..event(2, 2) }]);
-    let follower = rig.follower(directory(&rig, &disk), &windlass_engine::mirror::MirrorState::default()).required(true);
+    let follower = rig.follower(directory(&rig, &disk), &windlass_engine::replica::ReplicaState::default()).required(true);
     let watch = follower.watch();
     let following = tokio::spawn(follower.run());
     until_held(&watch, 4).await;
@@ -206,23 +206,23 @@ async fn a_damaged_mirror_is_refused_by_the_follower_and_by_whoever_adopts() {
     bytes[200] ^= 4;
     fs::write(&segment, bytes).unwrap();
     let error = directory(&rig, &disk).open(false).await.unwrap_err();
-    assert!(matches!(&error, MirrorError::Refused(text) if text.contains("damaged at record 1")), "{error}");
+    assert!(matches!(&error, ReplicaError::Refused(text) if text.contains("damaged at record 1")), "{error}");
     let error = read_directory(&rig.path("share")).unwrap_err();
-    assert!(matches!(&error, MirrorError::Refused(text) if text.contains("damaged at record 1")), "{error}");
+    assert!(matches!(&error, ReplicaError::Refused(text) if text.contains("damaged at record 1")), "{error}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_directory_that_is_not_there_is_not_made() {
     let rig = Rig::new();
     let error = Directory::new(&rig.path("mnt"), "j1", rig.clock.clone()).open(false).await.unwrap_err();
-    assert_eq!(error, MirrorError::Trouble("there is no such directory".to_owned()));
+    assert_eq!(error, ReplicaError::Trouble("there is no such directory".to_owned()));
     assert!(!rig.path("mnt").exists());
 }
 
-fn copy(journal: &str, events: &[NewEvent]) -> MirrorCopy {
+fn copy(journal: &str, events: &[NewEvent]) -> ReplicaCopy {
     let mut rig = Rig::new();
     rig.append(events);
-    MirrorCopy::of(journal.to_owned(), true, rig.records().into_iter().map(Ok)).unwrap()
+    ReplicaCopy::of(journal.to_owned(), true, rig.records().into_iter().map(Ok)).unwrap()
 }
 
 /// Seen to fail with the longest history taken whatever stands in it.

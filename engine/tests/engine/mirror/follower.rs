@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use windlass_engine::mirror::{Follower, MirrorState, Selection};
+use windlass_engine::replica::{Follower, ReplicaState, Selection};
 use windlass_engine::{Event, NewEvent};
 
 use crate::mirror::rig::{Dice, Fault, Rig, Shelf, by_run, ends, event, run, until, until_held};
@@ -35,7 +35,7 @@ async fn whatever_fails_nothing_is_doubled_lost_or_claimed_too_early() {
 async fn storm(seed: u64) {
     let (mut rig, shelf, mut dice) = (Rig::new(), Shelf::default(), Dice::new(seed));
     let mut seqs = [0_u64; 4];
-    let mut known = MirrorState::default();
+    let mut known = ReplicaState::default();
     let mut following: Option<tokio::task::JoinHandle<()>> = None;
     let mut watch = None;
     for _ in 0..60 {
@@ -174,7 +174,7 @@ async fn a_full_mirror_is_tried_again_ever_more_rarely_until_it_takes_more() {
     assert_eq!((watch.state().since, watch.state().error), (None, None));
 }
 
-async fn until_attached(watch: &windlass_engine::mirror::MirrorWatch) {
+async fn until_attached(watch: &windlass_engine::replica::ReplicaWatch) {
     let mut watch = watch.clone();
     while !watch.is_attached() {
         assert!(watch.changed().await);
@@ -188,7 +188,7 @@ async fn a_mirror_of_one_cluster_gets_its_runs_and_those_of_none() {
     rig.append(&[event(1, 1), event(2, 1), unbound, event(1, 2), event(2, 2), event(2, 3)]);
     let (tail, clock) = (rig.journal().tail(), rig.clock.clone());
     let ours = Selection::OfCluster("cluster-1".to_owned());
-    let follower = Follower::new(tail, Box::new(shelf.clone()), ours, &MirrorState::default(), clock).required(true);
+    let follower = Follower::new(tail, Box::new(shelf.clone()), ours, &ReplicaState::default(), clock).required(true);
     let watch = follower.watch();
     let _following = tokio::spawn(follower.run());
     until_held(&watch, 6).await;
@@ -213,7 +213,7 @@ async fn a_mirror_vouches_only_once_it_has_what_was_recorded_before() {
     let (mut rig, shelf) = (Rig::new(), Shelf::default());
     rig.append(&[event(1, 1), event(1, 2)]);
     shelf.plan(&[Fault::None, Fault::Hang]);
-    let follower = |rig: &mut Rig| rig.follower(shelf.clone(), &MirrorState::default());
+    let follower = |rig: &mut Rig| rig.follower(shelf.clone(), &ReplicaState::default());
     let following = tokio::spawn(follower(&mut rig).required(true).run());
     until("it is asked to take them", || shelf.calls() == 2).await;
     assert_eq!((shelf.records().len(), shelf.required()), (0, Some(false)));
@@ -245,7 +245,7 @@ async fn a_mirror_with_little_room_lets_ended_runs_go_and_does_not_get_them_agai
     for _ in 0..2 {
         let (tail, clock) = (rig.journal().tail(), rig.clock.clone());
         let ours = Selection::OfCluster("cluster-1".to_owned());
-        let follower = Follower::new(tail, Box::new(shelf.clone()), ours, &MirrorState::default(), clock);
+        let follower = Follower::new(tail, Box::new(shelf.clone()), ours, &ReplicaState::default(), clock);
         let (watch, following) = (follower.watch(), tokio::spawn(follower.run()));
         until_held(&watch, 5).await;
         assert_eq!((shelf.gone(), shelf.records().len()), (vec![run(1)], 0));

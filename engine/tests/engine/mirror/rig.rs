@@ -9,7 +9,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use tokio::sync::Notify;
 use windlass_engine::journal::{DiskJournal, Journal, JournalOptions};
-use windlass_engine::mirror::{Follower, Held, MirrorError, MirrorState, MirrorTarget, MirrorWatch, Selection};
+use windlass_engine::replica::{Follower, ReplicaContents, ReplicaError, ReplicaState, ReplicaTarget, ReplicaWatch, Selection};
 use windlass_engine::{Clock, CommandId, Event, Json, NewEvent, Record, RunId, Timestamp, TokioClock};
 
 /// What goes wrong with a call.
@@ -98,27 +98,27 @@ impl Shelf {
     }
 }
 
-impl MirrorTarget for Shelf {
+impl ReplicaTarget for Shelf {
     fn name(&self) -> String {
         "shelf".to_owned()
     }
 
-    fn open(&mut self, required: bool) -> BoxFuture<'_, Result<Held, MirrorError>> {
+    fn open(&mut self, required: bool) -> BoxFuture<'_, Result<ReplicaContents, ReplicaError>> {
         async move {
             if self.fault().await == Fault::Before {
-                return Err(MirrorError::trouble("not reachable"));
+                return Err(ReplicaError::trouble("not reachable"));
             }
             let vouches = *self.0.required.lock().unwrap() == Some(true);
             *self.0.required.lock().unwrap() = Some(required && vouches);
-            let mut held = Held::default();
-            self.records().iter().try_for_each(|record| held.absorb(record)).map_err(MirrorError::refused)?;
+            let mut held = ReplicaContents::default();
+            self.records().iter().try_for_each(|record| held.absorb(record)).map_err(ReplicaError::refused)?;
             held.let_go.extend(self.gone());
             Ok(held)
         }
         .boxed()
     }
 
-    fn let_go(&mut self, ended: BTreeSet<RunId>) -> BoxFuture<'_, Result<BTreeSet<RunId>, MirrorError>> {
+    fn release_ended(&mut self, ended: BTreeSet<RunId>) -> BoxFuture<'_, Result<BTreeSet<RunId>, ReplicaError>> {
         async move {
             let mut gone = self.0.gone.lock().unwrap();
             let Some(gone) = gone.as_mut() else { return Ok(BTreeSet::new()) };
@@ -129,7 +129,7 @@ impl MirrorTarget for Shelf {
         .boxed()
     }
 
-    fn vouch(&mut self) -> BoxFuture<'_, Result<(), MirrorError>> {
+    fn vouch(&mut self) -> BoxFuture<'_, Result<(), ReplicaError>> {
         async move {
             *self.0.required.lock().unwrap() = Some(true);
             Ok(())
@@ -137,7 +137,7 @@ impl MirrorTarget for Shelf {
         .boxed()
     }
 
-    fn put(&mut self, records: Vec<Record>) -> BoxFuture<'_, Result<(), MirrorError>> {
+    fn put(&mut self, records: Vec<Record>) -> BoxFuture<'_, Result<(), ReplicaError>> {
         async move {
             let fault = self.fault().await;
             let count = match fault {
@@ -148,7 +148,7 @@ impl MirrorTarget for Shelf {
             self.0.records.lock().unwrap().extend_from_slice(&records[..count]);
             match fault {
                 Fault::None | Fault::Hang => Ok(()),
-                Fault::Before | Fault::After | Fault::Half => Err(MirrorError::trouble("no space left")),
+                Fault::Before | Fault::After | Fault::Half => Err(ReplicaError::trouble("no space left")),
             }
         }
         .boxed()
@@ -209,14 +209,14 @@ impl Rig {
     }
 
     /// A follower that knows how the mirror stood.
-    pub(crate) fn follower(&mut self, target: impl MirrorTarget, known: &MirrorState) -> Follower {
+    pub(crate) fn follower(&mut self, target: impl ReplicaTarget, known: &ReplicaState) -> Follower {
         let tail = self.journal().tail();
         Follower::new(tail, Box::new(target), Selection::All, known, self.clock.clone())
     }
 
     /// A follower at work.
-    pub(crate) fn follow(&mut self, target: impl MirrorTarget) -> (MirrorWatch, tokio::task::JoinHandle<()>) {
-        let follower = self.follower(target, &MirrorState::default());
+    pub(crate) fn follow(&mut self, target: impl ReplicaTarget) -> (ReplicaWatch, tokio::task::JoinHandle<()>) {
+        let follower = self.follower(target, &ReplicaState::default());
         (follower.watch(), tokio::spawn(follower.run()))
     }
 }
@@ -258,7 +258,7 @@ pub(crate) fn event(number: u8, seq: u64) -> NewEvent {
 }
 
 /// Waits until the mirror has everything up to a record; on virtual time an hour costs nothing.
-pub(crate) async fn until_held(watch: &MirrorWatch, global: u64) {
+pub(crate) async fn until_held(watch: &ReplicaWatch, global: u64) {
     let mut watch = watch.clone();
     let waited = tokio::time::timeout(Duration::from_secs(3600), async {
         while watch.state().held_to < global {

@@ -4,8 +4,8 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn a_crash_at_any_append_after_an_override_leads_to_the_same_end() {
-    let overrides: [fn() -> What; 5] =
-        [|| retry("0"), || skip("0"), || mark_done("0", Some("7")), || timeout(7200), || What::Note { text: "hm".to_owned() }];
+    let overrides: [fn() -> Action; 5] =
+        [|| retry("0"), || skip("0"), || mark_done("0", Some("7")), || timeout(7200), || Action::Note { text: "hm".to_owned() }];
     for what in overrides {
         let expect = ended(&what(), None).await;
         for crash_at in 1.. {
@@ -20,11 +20,11 @@ async fn a_crash_at_any_append_after_an_override_leads_to_the_same_end() {
 }
 
 /// How a parked run ends after an override, and how often what must not happen twice took place; `None` if the crash point was never reached.
-async fn ended(what: &What, crash_at: Option<u64>) -> Option<(String, usize)> {
+async fn ended(what: &Action, crash_at: Option<u64>) -> Option<(String, usize)> {
     let (bench, run) = in_doubt(Mode::HangBefore).await;
     bench.override_as(run, what.clone()).unwrap();
     // Not every override lets a parked run go on.
-    let _ = bench.override_as(run, What::Unpark);
+    let _ = bench.override_as(run, Action::Unpark);
     if let Some(append) = crash_at
         && !bench.resume_and_crash(append).await
     {
@@ -37,7 +37,7 @@ async fn ended(what: &What, crash_at: Option<u64>) -> Option<(String, usize)> {
         let step = replay(records[..end].to_vec(), bench.registry()).unwrap();
         let folded = OpenRun::fold(&records[..end]).unwrap();
         assert_eq!(step.state.open.keys().collect::<Vec<_>>(), folded.open.keys().collect::<Vec<_>>());
-        assert_eq!(step.state.stands_still(), folded.stands_still());
+        assert_eq!(step.state.is_suspended(), folded.is_suspended());
     }
     Some((bench.state(run), bench.touched().iter().filter(|name| *name == "kick").count()))
 }

@@ -6,7 +6,7 @@ mod steps;
 
 use std::time::Duration;
 
-use windlass_engine::control::{What, text_digest};
+use windlass_engine::control::{Action, text_digest};
 use windlass_engine::view::{RunStatus, RunView};
 use windlass_engine::{
     CommandId, Either, Event, Gate, Json, OpenRun, RetryPolicy, RunId, WorkerHandle, WorkflowContext, WorkflowResult, replay,
@@ -83,25 +83,25 @@ fn bench() -> Bench {
     })
 }
 
-fn retry(step: &str) -> What {
-    What::Retry { step: step.to_owned() }
+fn retry(step: &str) -> Action {
+    Action::Retry { step: step.to_owned() }
 }
 
-fn skip(step: &str) -> What {
-    What::Skip { step: step.to_owned() }
+fn skip(step: &str) -> Action {
+    Action::Skip { step: step.to_owned() }
 }
 
-fn mark_done(step: &str, output: Option<&str>) -> What {
+fn mark_done(step: &str, output: Option<&str>) -> Action {
     let output = output.map(|text| serde_json::from_str::<Json>(text).unwrap());
-    What::MarkDone { step: step.to_owned(), evidence: "seen in the console".to_owned(), output }
+    Action::MarkDone { step: step.to_owned(), evidence: "seen in the console".to_owned(), output }
 }
 
-fn timeout(seconds: u64) -> What {
-    What::SetTimeout { step: "0".to_owned(), seconds }
+fn timeout(seconds: u64) -> Action {
+    Action::SetTimeout { step: "0".to_owned(), seconds }
 }
 
-fn approve(seen: Option<String>) -> What {
-    What::Approve { gate: "go".to_owned(), in_advance: false, seen, plan: None }
+fn approve(seen: Option<String>) -> Action {
+    Action::Approve { gate: "go".to_owned(), in_advance: false, seen, plan: None }
 }
 
 async fn seconds(n: u64) {
@@ -109,8 +109,8 @@ async fn seconds(n: u64) {
 }
 
 /// Tells a worker something, for a reason; why it was refused, if it was.
-async fn tell(handle: &WorkerHandle, run: RunId, what: What) -> String {
-    handle.tell(signed(run, what)).await.unwrap().err().map(|refusal| refusal.to_string()).unwrap_or_default()
+async fn tell(handle: &WorkerHandle, run: RunId, what: Action) -> String {
+    handle.send(signed(run, what)).await.unwrap().err().map(|refusal| refusal.to_string()).unwrap_or_default()
 }
 
 /// An attempt that began before a crash and of which nothing can be seen: parked.

@@ -8,8 +8,8 @@ async fn a_pause_lets_what_is_in_flight_finish_and_nothing_begin() {
     let run = bench
         .with_worker("slow-then-once", async |handle, run| {
             seconds(1).await;
-            assert_eq!(tell(&handle, run, What::Pause).await, "");
-            assert_eq!(tell(&handle, run, What::Pause).await, format!("run {run:#} is already paused, by tester"));
+            assert_eq!(tell(&handle, run, Action::Pause).await, "");
+            assert_eq!(tell(&handle, run, Action::Pause).await, format!("run {run:#} is already paused, by tester"));
             seconds(60).await;
             run
         })
@@ -18,19 +18,19 @@ async fn a_pause_lets_what_is_in_flight_finish_and_nothing_begin() {
     assert_eq!(RunView::fold(&bench.records(run)).unwrap().status(), RunStatus::Parked);
     bench.resume().await;
     assert_eq!(bench.state(run), "paused by tester: because");
-    bench.tell(run, What::Unpause).await;
+    bench.send(run, Action::Unpause).await;
     assert_eq!((bench.state(run).as_str(), bench.touched()), ("completed 1", vec!["slow".to_owned(), "kick".to_owned()]));
 }
 
 #[tokio::test(start_paused = true)]
 async fn what_is_told_in_the_turn_in_which_a_step_begins_finds_it_begun() {
-    let check = async |more: Vec<What>, expect: &str| {
+    let check = async |more: Vec<Action>, expect: &str| {
         let bench = bench();
         let run = bench.start_and_tell("once", more).await;
         assert_eq!((bench.state(run).as_str(), bench.touched()), (expect, vec!["kick".to_owned(), "after".to_owned()]));
         assert!(!bench.history(run).contains("InDoubt"), "{}", bench.history(run));
     };
-    check(vec![What::Pause, What::Unpause], "completed 1").await;
+    check(vec![Action::Pause, Action::Unpause], "completed 1").await;
     check(vec![skip("0")], "completed 1").await;
     check(vec![retry("0")], "completed 1").await;
 }
@@ -40,11 +40,11 @@ async fn timers_and_retries_wait_for_the_end_of_a_pause() {
     let bench = bench();
     bench
         .with_worker("sleeper", async |handle, run| {
-            assert_eq!(tell(&handle, run, What::Pause).await, "");
+            assert_eq!(tell(&handle, run, Action::Pause).await, "");
             seconds(40 * 86_400).await;
             assert_eq!(bench.state(run), "paused by tester: because");
             assert!(!bench.history(run).contains("TimerFired"));
-            assert_eq!(tell(&handle, run, What::Unpause).await, "");
+            assert_eq!(tell(&handle, run, Action::Unpause).await, "");
             seconds(1).await;
             assert_eq!(bench.state(run), "completed null");
         })
@@ -53,10 +53,10 @@ async fn timers_and_retries_wait_for_the_end_of_a_pause() {
     bench
         .with_worker("impatient", async |handle, run| {
             seconds(61).await;
-            assert_eq!(tell(&handle, run, What::Pause).await, "");
+            assert_eq!(tell(&handle, run, Action::Pause).await, "");
             seconds(600).await;
             assert_eq!(bench.history(run).matches("ActivityStarted").count(), 0, "{}", bench.history(run));
-            assert_eq!(tell(&handle, run, What::Unpause).await, "");
+            assert_eq!(tell(&handle, run, Action::Unpause).await, "");
             seconds(61).await;
             assert_eq!(bench.state(run), "parked: wait 3600 s: timed out after 60 s (2 attempts)");
         })
@@ -67,19 +67,19 @@ async fn timers_and_retries_wait_for_the_end_of_a_pause() {
 async fn a_run_may_be_parked_and_paused_and_each_has_its_own_end() {
     let bench = bench();
     let run = bench.start("impatient").await;
-    bench.override_as(run, What::Pause).unwrap();
+    bench.override_as(run, Action::Pause).unwrap();
     bench.world.make_quick();
-    bench.override_as(run, What::Unpark).unwrap();
+    bench.override_as(run, Action::Unpark).unwrap();
     bench.resume().await;
     assert_eq!(bench.state(run), "paused by tester: because");
-    bench.tell(run, What::Unpause).await;
+    bench.send(run, Action::Unpause).await;
     assert_eq!(bench.state(run), "completed 3");
     // A cancellation ends both: what is held must be given back.
     let bench = self::bench();
     let run = bench.start("impatient").await;
-    bench.override_as(run, What::Pause).unwrap();
+    bench.override_as(run, Action::Pause).unwrap();
     assert_eq!(bench.state(run), "paused by tester: because, and parked");
-    bench.tell(run, What::Cancel).await;
+    bench.send(run, Action::Cancel).await;
     assert_eq!(bench.state(run), "cancelled: cancelled");
 }
 
@@ -93,11 +93,11 @@ async fn an_approval_holds_for_the_text_that_was_seen() {
     assert_eq!(asked.len(), 16);
     let refused = bench.try_tell(run, approve(Some("0123456789abcdef".to_owned()))).unwrap_err().to_string();
     assert_eq!(refused, format!("the text of gate go of run {run:#} has changed: its digest is {asked}, not 0123456789abcdef"));
-    bench.tell(run, approve(Some(asked.clone()))).await;
+    bench.send(run, approve(Some(asked.clone()))).await;
     assert_eq!(bench.state(run), r#"completed "tester""#);
     let view = RunView::fold(&bench.records(run)).unwrap();
     assert_eq!(view.gates[0].decision.as_ref().unwrap().seen.as_ref(), Some(&asked));
     let early = bench.start_and_kill("sleeper").await;
-    let unseen = What::Approve { gate: "go".to_owned(), in_advance: true, seen: Some(asked), plan: None };
+    let unseen = Action::Approve { gate: "go".to_owned(), in_advance: true, seen: Some(asked), plan: None };
     assert!(bench.try_tell(early, unseen).unwrap_err().to_string().contains("is not open"));
 }

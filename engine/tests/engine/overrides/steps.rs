@@ -90,7 +90,7 @@ async fn a_wait_under_way_begins_anew_and_a_change_under_way_is_left_alone() {
 #[tokio::test(start_paused = true)]
 async fn a_step_is_skipped_or_attested_with_a_result_that_its_type_can_hold() {
     // What was left behind, what a person says, the refusal or how the run goes on, and what was done to the world.
-    let check = async |mode: Mode, what: What, expect: &str, touched: &[&str]| {
+    let check = async |mode: Mode, what: Action, expect: &str, touched: &[&str]| {
         let (bench, run) = in_doubt(mode).await;
         let said = bench.override_as(run, what);
         bench.resume().await;
@@ -141,7 +141,7 @@ async fn an_override_must_name_one_open_step_and_a_reason() {
     let bench = bench();
     let run = bench.start_and_kill("two-waits").await;
     let timer = bench.start_and_kill("sleeper").await;
-    let check = |run: RunId, what: What, expect: &str| {
+    let check = |run: RunId, what: Action, expect: &str| {
         let refused = bench.override_as(run, what).unwrap_err().to_string();
         assert_eq!(refused.replace(&format!("{run:#}"), "RUN"), expect);
     };
@@ -151,13 +151,13 @@ async fn an_override_must_name_one_open_step_and_a_reason() {
     check(run, retry("await"), &format!("run RUN has no open step await; open: {open}"));
     check(run, timeout(0), "a timeout must be between 1 second and 366 days");
     check(run, timeout(u64::MAX), "a timeout must be between 1 second and 366 days");
-    check(run, What::Note { text: " ".to_owned() }, "the note is empty; it is recorded in the history");
-    check(run, What::Note { text: "x".repeat(20_000) }, "the note is longer than 16384 bytes");
-    check(run, What::Unpause, "run RUN is not paused");
+    check(run, Action::Note { text: " ".to_owned() }, "the note is empty; it is recorded in the history");
+    check(run, Action::Note { text: "x".repeat(20_000) }, "the note is longer than 16384 bytes");
+    check(run, Action::Unpause, "run RUN is not paused");
     let due = "2027-02-14T08:00:10.000Z";
     check(timer, retry("0"), &format!("step #0 (wait until {due}) of run RUN is a timer and can't be retried"));
     check(timer, mark_done("0", None), &format!("step #0 (wait until {due}) of run RUN is a timer and can't be marked as done"));
-    let unsigned = bench.try_tell(run, What::Pause).unwrap_err().to_string();
+    let unsigned = bench.try_tell(run, Action::Pause).unwrap_err().to_string();
     assert_eq!(unsigned, "the reason is empty; it is recorded in the history");
 }
 

@@ -21,7 +21,7 @@ fn what_was_acknowledged_survives_crash_after_crash() {
             let calls = if chance.once_in(2) { 16 } else { 40 };
             disk.trouble(What::Freeze, chance.below(calls), true);
             if let Ok(mut journal) = story.open() {
-                while story.tell(&mut journal, &mut chance).is_ok() {}
+                while story.send(&mut journal, &mut chance).is_ok() {}
             }
             assert!(disk.is_off(), "it failed on a sound disk");
             fall(&disk, &mut chance);
@@ -44,7 +44,7 @@ fn every_call_is_a_place_for_a_power_cut() {
             disk.trouble(What::Freeze, place, true);
             for _ in 0..3 {
                 if let Ok(mut journal) = story.open() {
-                    let _cut_short = (0..6).all(|_| story.tell(&mut journal, &mut chance).is_ok());
+                    let _cut_short = (0..6).all(|_| story.send(&mut journal, &mut chance).is_ok());
                 }
             }
             if !disk.is_off() {
@@ -71,7 +71,7 @@ fn a_disk_that_lied_is_found_out() {
         let mut journal = story.open().unwrap();
         disk.trouble(What::SyncLies, chance.below(4), false);
         for _ in 0..8 {
-            story.tell(&mut journal, &mut chance).unwrap();
+            story.send(&mut journal, &mut chance).unwrap();
         }
         drop(journal);
         disk.cut_power();
@@ -94,7 +94,7 @@ fn fall(disk: &Disk, chance: &mut Chance) {
 /// A journal that came back takes the next commit and keeps it.
 fn goes_on(story: &mut Story, chance: &mut Chance) {
     let mut journal = story.open().unwrap();
-    story.tell(&mut journal, chance).unwrap();
+    story.send(&mut journal, chance).unwrap();
     drop(journal);
     story.disk.cut_power();
     drop(story.open().unwrap());

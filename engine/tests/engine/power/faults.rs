@@ -58,7 +58,7 @@ fn strikes(seed: u64, what: What, place: usize, lasting: bool) -> bool {
     assert_no_call_on_what_failed_to_sync(&disk.calls(), &case);
     disk.heal();
     let mut journal = story.open().unwrap();
-    story.tell(&mut journal, &mut chance).unwrap();
+    story.send(&mut journal, &mut chance).unwrap();
     drop(journal);
     disk.cut_power();
     story.open().unwrap();
@@ -67,10 +67,10 @@ fn strikes(seed: u64, what: What, place: usize, lasting: bool) -> bool {
 
 /// Writes until the fault shows; then once more, which a passing fault allows and a failed sync never does.
 fn tell_until_refused(story: &mut Story, journal: &mut DiskJournal, chance: &mut Chance, lasting: bool) -> bool {
-    let Some(error) = (0..6).find_map(|_| story.tell(journal, chance).err()) else { return false };
+    let Some(error) = (0..6).find_map(|_| story.send(journal, chance).err()) else { return false };
     let calls = story.disk.calls().len();
     let begun = story.begun.clone();
-    let again = story.tell(journal, chance);
+    let again = story.send(journal, chance);
     if matches!(error, JournalError::SyncFailed { .. }) {
         assert!(matches!(again, Err(JournalError::SyncFailed { .. })), "{again:?} after {error}");
         assert_eq!(story.disk.calls().len(), calls, "a journal that failed to sync is left alone");
@@ -115,7 +115,7 @@ fn faults_among_crashes_lose_nothing() {
             if let Ok(mut journal) = story.open() {
                 let (mut refusals, most) = (0, chance.below(4));
                 for _ in 0..12 {
-                    match story.tell(&mut journal, &mut chance) {
+                    match story.send(&mut journal, &mut chance) {
                         Ok(()) => {}
                         Err(JournalError::SyncFailed { .. }) => break,
                         Err(_) => refusals += 1,
@@ -147,10 +147,10 @@ fn a_segment_that_was_refused_does_not_come_back() {
         let mut story = Story::new(&disk, root.path(), 1_500);
         let mut journal = story.open().unwrap();
         disk.trouble(What::WriteFails, chance.below(12), false);
-        assert!((0..200).any(|_| story.tell(&mut journal, &mut chance).is_err()));
+        assert!((0..200).any(|_| story.send(&mut journal, &mut chance).is_err()));
         // The next commit may still find room in the segment before; it is cut off before its sync.
         disk.trouble(What::Freeze, 1, true);
-        story.tell(&mut journal, &mut chance).unwrap_err();
+        story.send(&mut journal, &mut chance).unwrap_err();
         drop(journal);
         disk.cut_power();
         disk.heal();

@@ -71,7 +71,7 @@ impl Story {
     }
 
     /// Tells the journal a commit of chance's size; no two are alike.
-    pub(crate) fn tell(&mut self, journal: &mut DiskJournal, chance: &mut Chance) -> Result<(), JournalError> {
+    pub(crate) fn send(&mut self, journal: &mut DiskJournal, chance: &mut Chance) -> Result<(), JournalError> {
         self.begun.clear();
         for _ in 0..=chance.below(4) {
             let event = self.event(chance);

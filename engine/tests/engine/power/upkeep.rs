@@ -7,11 +7,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_engine::control::{Request, What};
+use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::{DiskJournal, Journal, JournalReader};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, ActivityName, AttemptHook, AttemptInfo, Before, Effect, Event, Json, Probe, Record,
-    Registry, RetryPolicy, RunId, WorkflowContext, WorkflowResult,
+    Activity, ActivityContext, ActivityError, ActivityName, AttemptHook, AttemptInfo, Before, Effect, Event, Json, OutcomeCheck,
+    Record, Registry, RetryPolicy, RunId, WorkflowContext, WorkflowResult,
 };
 
 use crate::power::disk::Disk;
@@ -57,10 +57,10 @@ macro_rules! doing {
                 Ok(cx.attempt().number)
             }
 
-            async fn probe(&self, cx: ActivityContext<World>) -> Result<Probe<u32>, ActivityError> {
+            async fn check_outcome(&self, cx: ActivityContext<World>) -> Result<OutcomeCheck<u32>, ActivityError> {
                 Ok(match cx.world().times(&self.0) {
-                    0 => Probe::DidNotHappen("no mark".to_owned()),
-                    _ => Probe::Happened { output: cx.attempt().number, evidence: "its mark".to_owned() },
+                    0 => OutcomeCheck::DidNotHappen("no mark".to_owned()),
+                    _ => OutcomeCheck::Happened { output: cx.attempt().number, evidence: "its mark".to_owned() },
                 })
             }
         }
@@ -90,7 +90,7 @@ pub(crate) fn the_run() -> RunId {
 }
 
 pub(crate) fn start() -> Request {
-    let what = What::Start {
+    let what = Action::Start {
         workflow: "upkeep".to_owned(),
         revision: 1,
         build: "test".to_owned(),

@@ -56,7 +56,7 @@ impl Site {
         let worker = Worker::new(Box::new(journal), registry(&self.world), Arc::new(self.wall.clone()), options);
         let (handle, mut updates) = (worker.handle(), worker.handle().watch());
         let report =
-            if found.is_empty() { futures::future::join(handle.tell(start()), worker.run()).await.1 } else { worker.run().await };
+            if found.is_empty() { futures::future::join(handle.send(start()), worker.run()).await.1 } else { worker.run().await };
         while let Ok(update) = updates.try_recv() {
             if let Update::Recorded(record) = update {
                 self.told.push((*record).clone());

@@ -177,7 +177,7 @@ async fn holds(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
     ctx.run(say("one")).await?;
     ctx.hold("pool/worker/paused", "unpause it", &false)?;
     ctx.run(say("two")).await?;
-    ctx.give_back("pool/worker/paused");
+    ctx.mark_reverted("pool/worker/paused");
     ctx.run(say("three")).await
 }
 

@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{RngSeed, TestCaseError, TestRunner};
 use serde::{Deserialize, Serialize};
 use windlass_engine::{
-    ActivityError, CommandId, Either, Event, Gate, Json, OpenCommand, Record, Registry, RunId, Scrutiny, Step, Timestamp,
+    ActivityError, CommandId, DeterminismCheck, Either, Event, Gate, Json, OpenCommand, Record, Registry, RunId, Step, Timestamp,
     WorkflowContext, WorkflowError, WorkflowResult, replay_with,
 };
 
@@ -108,7 +108,7 @@ fn walk(ctx: WorkflowContext, node: Node) -> Walk {
             Node::Held(key, body) => {
                 ctx.hold(format!("key-{key}"), "give it back", &ctx.random())?;
                 let end = walk(ctx.clone(), *body).await;
-                ctx.give_back(format!("key-{key}"));
+                ctx.mark_reverted(format!("key-{key}"));
                 end
             }
             Node::Patched(name, new, old) => {
@@ -194,7 +194,7 @@ impl Driver<'_> {
             self.now = self.now.plus(Duration::from_millis(fate.below(40_000) as u64));
             // As after a crash between an answer and what follows from it.
             if fate.rarely(12) {
-                self.tell(&mut fate);
+                self.send(&mut fate);
                 continue;
             }
             let asked = step.asked.is_empty();
@@ -211,11 +211,11 @@ impl Driver<'_> {
     }
 
     fn replayed(&self) -> Result<Step, String> {
-        replay_with(self.history.clone(), self.registry, Scrutiny::Once).map_err(|mismatch| mismatch.message)
+        replay_with(self.history.clone(), self.registry, DeterminismCheck::Once).map_err(|mismatch| mismatch.message)
     }
 
     /// Something is told from outside that nobody may have asked for.
-    fn tell(&mut self, fate: &mut Fate) {
+    fn send(&mut self, fate: &mut Fate) {
         let (name, by) = (fate.below(3), "tester".to_owned());
         let event = match fate.below(5) {
             0 => Event::SignalReceived { signal: format!("signal-{name}"), payload: Json::of(&7_u64).unwrap(), by },
@@ -291,7 +291,7 @@ fn every_beginning_leads_on(program: &Node, choices: Vec<u16>) -> Result<(), Tes
     let Driven { history, end } = driven(&registry, program, choices, true)?;
     for length in 1..=history.len() {
         let (before, after) = history.split_at(length);
-        let step = replay_with(before.to_vec(), &registry, Scrutiny::Once).map_err(|m| TestCaseError::fail(m.message))?;
+        let step = replay_with(before.to_vec(), &registry, DeterminismCheck::Once).map_err(|m| TestCaseError::fail(m.message))?;
         let recorded: Vec<&Event> = after.iter().map(|record| &record.event).filter(|event| event.asked().is_some()).collect();
         let asked: Vec<&Event> = step.asked.iter().collect();
         prop_assert!(recorded.starts_with(&asked), "after event {length}: asked {asked:?}, recorded {recorded:?}");
@@ -302,7 +302,7 @@ fn every_beginning_leads_on(program: &Node, choices: Vec<u16>) -> Result<(), Tes
             prop_assert!(length < history.len());
         }
     }
-    replay_with(history, &registry, Scrutiny::Twice).map_err(|m| TestCaseError::fail(m.message))?;
+    replay_with(history, &registry, DeterminismCheck::Twice).map_err(|m| TestCaseError::fail(m.message))?;
     Ok(())
 }
 
@@ -313,7 +313,7 @@ fn a_patch_leaves_old_histories_alone(program: &Node, choices: Vec<u16>) -> Resu
     if let Event::RunStarted { input, .. } = &mut history[0].event {
         *input = Json::of(program).unwrap();
     }
-    let step = replay_with(history, &registry, Scrutiny::Once).map_err(|m| TestCaseError::fail(m.message))?;
+    let step = replay_with(history, &registry, DeterminismCheck::Once).map_err(|m| TestCaseError::fail(m.message))?;
     prop_assert_eq!(step.asked, Vec::<Event>::new());
     prop_assert_eq!(step.ended, Some(end));
     Ok(())

@@ -9,11 +9,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_engine::control::{Refusal, Request, What, record_offline_with};
+use windlass_engine::control::{Action, Refusal, Request, record_offline_with};
 use windlass_engine::journal::{Journal, MemoryJournal};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, ActivityName, Clock, Effect, Event, Json, OpenRun, ParkReason, Probe, Record,
-    Registry, RunEnd, RunId, Timestamp, TokioClock, Until, Worker, WorkerHandle, WorkerOptions, WorkflowContext, WorkflowResult,
+    Activity, ActivityContext, ActivityError, ActivityName, Clock, Effect, Event, Json, OpenRun, OutcomeCheck, ParkReason,
+    Record, Registry, RunEnd, RunId, Timestamp, TokioClock, Until, Worker, WorkerHandle, WorkerOptions, WorkflowContext,
+    WorkflowResult,
 };
 
 /// How a touch behaves.
@@ -100,7 +101,7 @@ macro_rules! touching {
                 act(&self.0, &cx).await
             }
 
-            async fn probe(&self, cx: ActivityContext<World>) -> Result<Probe<u32>, ActivityError> {
+            async fn check_outcome(&self, cx: ActivityContext<World>) -> Result<OutcomeCheck<u32>, ActivityError> {
                 Ok(look(&self.0, &cx))
             }
 
@@ -133,16 +134,16 @@ async fn act(touch: &Touch, cx: &ActivityContext<World>) -> Result<u32, Activity
     }
 }
 
-fn look(touch: &Touch, cx: &ActivityContext<World>) -> Probe<u32> {
+fn look(touch: &Touch, cx: &ActivityContext<World>) -> OutcomeCheck<u32> {
     let world = cx.world();
     if world.blind.load(Ordering::Relaxed) {
-        return Probe::CannotTell("the world is dark".to_owned());
+        return OutcomeCheck::CannotTell("the world is dark".to_owned());
     }
     let there = world.touched.lock().unwrap().contains(&touch.name);
     if there {
-        Probe::Happened { output: cx.attempt().number, evidence: "its mark is there".to_owned() }
+        OutcomeCheck::Happened { output: cx.attempt().number, evidence: "its mark is there".to_owned() }
     } else {
-        Probe::DidNotHappen("no mark".to_owned())
+        OutcomeCheck::DidNotHappen("no mark".to_owned())
     }
 }
 
@@ -178,7 +179,7 @@ impl Activity for Wait {
 }
 
 /// A request of somebody who says why.
-pub fn signed(run: RunId, what: What) -> Request {
+pub fn signed(run: RunId, what: Action) -> Request {
     Request { run, by: "tester".to_owned(), reason: Some("because".to_owned()), what }
 }
 
@@ -243,7 +244,7 @@ impl Bench {
     }
 
     pub fn start_request(&self, workflow: &str, number: u8) -> Request {
-        let what = What::Start {
+        let what = Action::Start {
             workflow: workflow.to_owned(),
             revision: 1,
             build: "test".to_owned(),
@@ -260,17 +261,17 @@ impl Bench {
         let request = self.start_request(workflow, u8::try_from(self.journal.appends() % 200).unwrap());
         let (run, worker) = (request.run, self.worker(Until::Settled));
         let handle = worker.handle();
-        let _ = futures::future::join(handle.tell(request), worker.run()).await;
+        let _ = futures::future::join(handle.send(request), worker.run()).await;
         run
     }
 
     /// Starts a run and tells it more in the same turn of the worker.
-    pub async fn start_and_tell(&self, workflow: &str, more: Vec<What>) -> RunId {
+    pub async fn start_and_tell(&self, workflow: &str, more: Vec<Action>) -> RunId {
         let request = self.start_request(workflow, 6);
         let (run, worker) = (request.run, self.worker(Until::Settled));
         let handle = worker.handle();
         let requests = std::iter::once(request).chain(more.into_iter().map(|what| signed(run, what)));
-        let tells = futures::future::join_all(requests.map(|request| handle.tell(request)));
+        let tells = futures::future::join_all(requests.map(|request| handle.send(request)));
         futures::future::join(tells, worker.run()).await.1.unwrap();
         run
     }
@@ -278,7 +279,7 @@ impl Bench {
     pub async fn start_many(&self, workflow: &str, count: u8) {
         let worker = self.worker(Until::Settled);
         let handle = worker.handle();
-        let starts = futures::future::join_all((0..count).map(|n| handle.tell(self.start_request(workflow, n))));
+        let starts = futures::future::join_all((0..count).map(|n| handle.send(self.start_request(workflow, n))));
         futures::future::join(starts, worker.run()).await.1.unwrap();
     }
 
@@ -288,7 +289,7 @@ impl Bench {
         let (run, worker) = (request.run, self.worker(Until::Stopped));
         let handle = worker.handle();
         let stopped = async {
-            handle.tell(request).await.unwrap().unwrap();
+            handle.send(request).await.unwrap().unwrap();
             tokio::time::sleep(Duration::from_secs(1)).await;
             handle.stop();
         };
@@ -302,7 +303,7 @@ impl Bench {
         let (run, worker) = (request.run, self.worker(Until::Stopped));
         let handle = worker.handle();
         let driving = tokio::spawn(worker.run());
-        handle.tell(request).await.unwrap().unwrap();
+        handle.send(request).await.unwrap().unwrap();
         tokio::time::sleep(Duration::from_secs(10)).await;
         driving.abort();
         let _ = driving.await;
@@ -314,17 +315,17 @@ impl Bench {
     }
 
     /// Tells something to a run that no worker drives, then drives it on.
-    pub async fn tell(&self, run: RunId, what: What) {
+    pub async fn send(&self, run: RunId, what: Action) {
         self.try_tell(run, what).unwrap();
         self.resume().await;
     }
 
-    pub fn try_tell(&self, run: RunId, what: What) -> Result<(), Refusal> {
+    pub fn try_tell(&self, run: RunId, what: Action) -> Result<(), Refusal> {
         self.record(&Request { run, by: "tester".to_owned(), reason: None, what })
     }
 
     /// Overrides something in a run that no worker drives.
-    pub fn override_as(&self, run: RunId, what: What) -> Result<(), Refusal> {
+    pub fn override_as(&self, run: RunId, what: Action) -> Result<(), Refusal> {
         self.record(&signed(run, what))
     }
 
@@ -342,7 +343,7 @@ impl Bench {
         let (run, worker) = (request.run, self.worker(Until::Stopped));
         let handle = worker.handle();
         let acting = async {
-            handle.tell(request).await.unwrap().unwrap();
+            handle.send(request).await.unwrap().unwrap();
             let result = act(handle.clone(), run).await;
             handle.stop();
             result

@@ -8,7 +8,7 @@ use serde_json::Value;
 use windlass_cluster::lease::{self, Claim, Held, Holder, Taking};
 use windlass_cluster::replica::{ClusterMirror, read_cluster};
 use windlass_cluster::{Cluster, Settings};
-use windlass_engine::mirror::{MirrorCopy, MirrorError, MirrorTarget as _};
+use windlass_engine::replica::{ReplicaCopy, ReplicaError, ReplicaTarget as _};
 use windlass_engine::{Clock, Event, Json, NewEvent, Record, RunId, Timestamp, TokioClock};
 use windlass_sim::api::Verb;
 use windlass_sim::faults::{ApiFault, Effect, Match, When};
@@ -49,7 +49,7 @@ impl Scene {
         mirror
     }
 
-    pub(crate) async fn copy(&self) -> MirrorCopy {
+    pub(crate) async fn copy(&self) -> ReplicaCopy {
         let mut copies = read_cluster(&self.cluster).await.expect("it is readable");
         assert_eq!(copies.len(), 1);
         copies.remove(0)
@@ -117,7 +117,7 @@ pub(crate) fn numbered(run: u8, seqs: std::ops::RangeInclusive<u64>, bytes: usiz
     seqs.map(|seq| record(run, seq, bytes)).collect()
 }
 
-pub(crate) fn refused(error: &MirrorError) -> String {
-    assert!(matches!(error, MirrorError::Refused(_)), "{error}");
+pub(crate) fn refused(error: &ReplicaError) -> String {
+    assert!(matches!(error, ReplicaError::Refused(_)), "{error}");
     error.to_string()
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 use windlass_activities::rbac::{LEASE, MIRROR};
 use windlass_cluster::replica::{CHUNK_BYTES, MOST_CHUNKS, read_cluster};
-use windlass_engine::mirror::{Held, MirrorError, MirrorTarget as _};
+use windlass_engine::replica::{ReplicaContents, ReplicaError, ReplicaTarget as _};
 use windlass_sim::api::Verb;
 use windlass_sim::faults::Effect;
 use windlass_sim::store::resources::{LEASES, SECRETS};
@@ -42,7 +42,7 @@ async fn records_go_into_small_secrets_and_come_back() {
     }
     let held = scene.mirror().open(true).await.expect("it opens");
     assert_eq!(held.last_seq(run(1)), all.len() as u64);
-    let mut expect = Held::default();
+    let mut expect = ReplicaContents::default();
     for record in &all {
         expect.absorb(record).expect("no gap");
     }
@@ -106,7 +106,7 @@ async fn of_an_ended_run_only_that_is_kept() {
     mirror.put(vec![record(1, 6, 10)]).await.expect("it is of no concern");
     assert_eq!(names(&scene), [ABOUT.to_owned(), chunk(2, 1)]);
     // Ended before the mirror was attached: known to the journal only.
-    let gone = mirror.let_go(BTreeSet::from([run(2), run(3)])).await.expect("it lets them go");
+    let gone = mirror.release_ended(BTreeSet::from([run(2), run(3)])).await.expect("it lets them go");
     assert_eq!((gone.len(), names(&scene)), (2, vec![ABOUT.to_owned()]));
     assert_eq!(scene.copy().await.ended.len(), 3);
 }
@@ -121,7 +121,7 @@ async fn a_mirror_that_is_full_says_so_until_a_run_ends() {
     mirror.put([numbered(1, 1..=most - 1, 60_000), numbered(2, 1..=1, 60_000)].concat()).await.expect("it takes them");
     let error = mirror.put(vec![record(1, most, 60_000)]).await.expect_err("it is full");
     assert_eq!(error.to_string(), "it is full: 128 secrets of 64 KiB, all of them used by open runs");
-    assert!(matches!(error, MirrorError::Trouble(_)));
+    assert!(matches!(error, ReplicaError::Trouble(_)));
     mirror.open(true).await.expect("it opens");
     mirror.put(vec![ended(2, 2)]).await.expect("what ends is not kept");
     mirror.put(vec![record(1, most, 60_000)]).await.expect("there is room again");
@@ -139,7 +139,7 @@ async fn whoever_writes_beside_another_is_refused_and_reads_again() {
     other.put(vec![record(1, 3, 10), record(2, 1, 10)]).await.expect("it takes them");
     for stale in [&mut one, &mut same] {
         let error = stale.put(vec![record(1, 3, 99)]).await.expect_err("somebody else wrote");
-        assert!(matches!(error, MirrorError::Trouble(_)), "{error}");
+        assert!(matches!(error, ReplicaError::Trouble(_)), "{error}");
         assert_eq!(stale.open(true).await.expect("it opens").last_seq(run(1)), 3);
     }
     let error = { scene.mirror() }.put(vec![record(1, 4, 10)]).await.expect_err("it is not open");
@@ -190,7 +190,7 @@ async fn whoever_lost_the_cluster_writes_nothing_to_its_mirror() {
     assert_eq!(error, Ok(()), "a look is no write");
     let mut mirror = scene.mirror();
     mirror.open(true).await.expect("a look is no write");
-    assert!(mirror.vouch().await.is_err() && scene.mirror().let_go(BTreeSet::new()).await.is_err());
+    assert!(mirror.vouch().await.is_err() && scene.mirror().release_ended(BTreeSet::new()).await.is_err());
     assert_eq!(scene.secrets(), before);
 }
 
@@ -220,7 +220,7 @@ async fn a_permission_that_is_missing_is_named_with_what_to_type() {
             "permission missing: {expect} secrets in namespace windlass; `windlass rbac WORKFLOW --mirror cluster` prints "
         );
         assert!(error.to_string().starts_with(&expect), "{error}");
-        assert!(matches!(error, MirrorError::Trouble(_)), "it may be granted while the run goes on");
+        assert!(matches!(error, ReplicaError::Trouble(_)), "it may be granted while the run goes on");
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use windlass_cluster::replica::read_cluster;
 use windlass_engine::journal::{DiskJournal, Journal as _, JournalOptions};
-use windlass_engine::mirror::{Follower, MirrorState, Selection};
+use windlass_engine::replica::{Follower, ReplicaState, Selection};
 use windlass_engine::{Clock, RunId, Timestamp, TokioClock};
 use windlass_sim::faults::{ApiFault, Effect, Match, When};
 use windlass_sim::{FaultScript, Rng};
@@ -40,7 +40,7 @@ async fn storm(seed: u64) {
     });
     scene.sim.faults().add(FaultScript { api: faults.to_vec() });
     let ours = Selection::OfCluster(scene.cluster.id().to_string());
-    let follower = Follower::new(journal.tail(), Box::new(scene.mirror()), ours, &MirrorState::default(), clock).required(true);
+    let follower = Follower::new(journal.tail(), Box::new(scene.mirror()), ours, &ReplicaState::default(), clock).required(true);
     let (mut watch, following) = (follower.watch(), tokio::spawn(follower.run()));
     let mut seqs = [0_u64; 3];
     for _ in 0..40 {

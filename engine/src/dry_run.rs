@@ -21,12 +21,16 @@ pub trait Oracle: Send {
     type Error;
 
     /// The foreseen end of an activity that begins at `now`.
-    fn answer(&mut self, asked: &Asked, now: Timestamp) -> impl Future<Output = Result<Answer, Self::Error>> + Send;
+    fn answer(
+        &mut self,
+        asked: &ActivityRequest,
+        now: Timestamp,
+    ) -> impl Future<Output = Result<PredictedResult, Self::Error>> + Send;
 }
 
 /// An activity that the workflow would ask for.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Asked {
+pub struct ActivityRequest {
     /// Its registered name.
     pub activity: String,
     /// Its class.
@@ -41,7 +45,7 @@ pub struct Asked {
 
 /// How an activity would end.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Answer {
+pub struct PredictedResult {
     /// Its result.
     pub result: Result<Json, ActivityError>,
     /// How long it would take.
@@ -50,9 +54,9 @@ pub struct Answer {
 
 /// Something that a run would do.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Foreseen {
+pub struct TimedStep {
     /// What.
-    pub what: Deed,
+    pub what: DryRunStep,
     /// When it would begin.
     pub begins: Timestamp,
     /// When it would end.
@@ -61,11 +65,11 @@ pub struct Foreseen {
 
 /// The kinds of what a run does.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Deed {
+pub enum DryRunStep {
     /// An activity and its foreseen result.
     Activity {
         /// What is asked for.
-        asked: Asked,
+        asked: ActivityRequest,
         /// Its foreseen end.
         result: Result<Json, ActivityError>,
     },
@@ -94,16 +98,16 @@ pub enum Deed {
 
 /// A run as it would go.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Foresight {
+pub struct DryRun {
     /// What it would do, in order.
-    pub deeds: Vec<Foreseen>,
+    pub deeds: Vec<TimedStep>,
     /// How it would end.
     pub end: WorkflowResult<Json>,
 }
 
 /// Why nothing can be foreseen.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum Unforeseeable<E> {
+pub enum DryRunError<E> {
     /// The oracle could not say.
     #[error("{0}")]
     Oracle(E),
@@ -119,19 +123,19 @@ pub enum Unforeseeable<E> {
 }
 
 /// A workflow that does more than this is taken to go in circles.
-const MOST_DEEDS: usize = 2_000;
+const MAX_STEPS: usize = 2_000;
 
 /// Leads a workflow from its start to its end. Gates are approved, sleeps last as long as they should.
 ///
 /// # Errors
 /// When the oracle can't say, or the workflow breaks a rule.
-pub async fn foresee<O: Oracle>(
+pub async fn dry_run<O: Oracle>(
     registry: &Registry,
     workflow: &str,
     input: &Json,
     begins: Timestamp,
     oracle: &mut O,
-) -> Result<Foresight, Unforeseeable<O::Error>> {
+) -> Result<DryRun, DryRunError<O::Error>> {
     let started = Event::RunStarted {
         workflow: workflow.to_owned(),
         revision: registry.revision(workflow).unwrap_or_default(),
@@ -140,50 +144,50 @@ pub async fn foresee<O: Oracle>(
         cluster: None,
         by: String::new(),
     };
-    let mut walk = Walk { now: begins, history: Vec::new(), deeds: Vec::new() };
-    walk.record(started);
+    let mut runner = DryRunner { now: begins, history: Vec::new(), deeds: Vec::new() };
+    runner.record(started);
     loop {
-        let step = replay(walk.history.clone(), registry).map_err(Unforeseeable::Broken)?;
+        let step = replay(runner.history.clone(), registry).map_err(DryRunError::Broken)?;
         let asked_nothing = step.asked.is_empty();
         for event in step.asked {
-            walk.record(event);
+            runner.record(event);
         }
         if let Some(end) = step.ended {
-            return Ok(Foresight { deeds: walk.deeds, end });
+            return Ok(DryRun { deeds: runner.deeds, end });
         }
-        if walk.deeds.len() > MOST_DEEDS {
-            return Err(Unforeseeable::Endless(MOST_DEEDS));
+        if runner.deeds.len() > MAX_STEPS {
+            return Err(DryRunError::Endless(MAX_STEPS));
         }
         if asked_nothing {
-            walk.answer_next(&step.state, oracle).await?;
+            runner.answer_next(&step.state, oracle).await?;
         }
     }
 }
 
-struct Walk {
+struct DryRunner {
     now: Timestamp,
     history: Vec<Record>,
-    deeds: Vec<Foreseen>,
+    deeds: Vec<TimedStep>,
 }
 
-impl Walk {
+impl DryRunner {
     #[expect(clippy::wildcard_enum_match_arm, reason = "only temporary changes are worth a note of their own")]
     fn record(&mut self, event: Event) {
         let seq = self.history.len() as u64 + 1;
         match &event {
-            Event::ChangeHeld { key, text, .. } => self.note(Deed::Hold { key: key.clone(), text: text.clone() }, self.now),
-            Event::ChangeGivenBack { key, .. } => self.note(Deed::GiveBack { key: key.clone() }, self.now),
+            Event::ChangeHeld { key, text, .. } => self.note(DryRunStep::Hold { key: key.clone(), text: text.clone() }, self.now),
+            Event::ChangeGivenBack { key, .. } => self.note(DryRunStep::GiveBack { key: key.clone() }, self.now),
             _ => {}
         }
         self.history.push(Record { global: seq, run: RunId::from_bytes([0; 16]), seq, at: self.now, event });
     }
 
-    fn note(&mut self, what: Deed, begins: Timestamp) {
-        self.deeds.push(Foreseen { what, begins, ends: self.now });
+    fn note(&mut self, what: DryRunStep, begins: Timestamp) {
+        self.deeds.push(TimedStep { what, begins, ends: self.now });
     }
 
     /// What would end next: work first, then what a person decides, then the earliest sleep.
-    async fn answer_next<O: Oracle>(&mut self, state: &OpenRun, oracle: &mut O) -> Result<(), Unforeseeable<O::Error>> {
+    async fn answer_next<O: Oracle>(&mut self, state: &OpenRun, oracle: &mut O) -> Result<(), DryRunError<O::Error>> {
         let rank = |open: &OpenCommand| match open {
             OpenCommand::Activity(_) => (0, Timestamp::default()),
             OpenCommand::Gate { .. } => (1, Timestamp::default()),
@@ -191,34 +195,34 @@ impl Walk {
             OpenCommand::Signal { .. } => (3, Timestamp::default()),
         };
         let Some((command, open)) = state.open.iter().min_by_key(|(_, open)| rank(open)) else {
-            return Err(Unforeseeable::Signal("nothing".to_owned()));
+            return Err(DryRunError::Signal("nothing".to_owned()));
         };
         let begins = self.now;
         match open {
             OpenCommand::Activity(activity) => {
-                let asked = Asked {
+                let asked = ActivityRequest {
                     activity: activity.name.clone(),
                     class: activity.class,
                     input: activity.input.clone(),
                     summary: activity.summary.clone(),
                     approval: activity.approval.clone(),
                 };
-                let answer = oracle.answer(&asked, begins).await.map_err(Unforeseeable::Oracle)?;
+                let answer = oracle.answer(&asked, begins).await.map_err(DryRunError::Oracle)?;
                 self.now = begins.plus(answer.takes);
                 self.record(ended(*command, &answer.result));
-                self.note(Deed::Activity { asked, result: answer.result }, begins);
+                self.note(DryRunStep::Activity { asked, result: answer.result }, begins);
             }
             OpenCommand::Gate { gate, text, .. } => {
-                self.note(Deed::Gate { gate: gate.clone(), text: text.clone() }, begins);
+                self.note(DryRunStep::Gate { gate: gate.clone(), text: text.clone() }, begins);
                 let (gate, by) = (gate.clone(), String::new());
                 self.record(approved(gate, by));
             }
             OpenCommand::Timer { due_at } => {
                 self.now = begins.max(*due_at);
                 self.record(Event::TimerFired { command: *command });
-                self.note(Deed::Sleep, begins);
+                self.note(DryRunStep::Sleep, begins);
             }
-            OpenCommand::Signal { signal } => return Err(Unforeseeable::Signal(format!("signal {signal}"))),
+            OpenCommand::Signal { signal } => return Err(DryRunError::Signal(format!("signal {signal}"))),
         }
         Ok(())
     }
@@ -280,9 +284,9 @@ mod tests {
         ctx.gate(Gate::new("start", "Start it?")).await?;
         match ctx.race(ctx.sleep(Duration::from_secs(60)), ctx.signal::<bool>("now")).await {
             Either::First(slept) => slept?,
-            Either::Second(told) => drop(told?),
+            Either::Second(received) => drop(received?),
         }
-        ctx.give_back("engine/stopped");
+        ctx.mark_reverted("engine/stopped");
         if turned > 2 { Err(WorkflowError::Failed("too tight".to_owned())) } else { Ok(turned) }
     }
 
@@ -291,39 +295,39 @@ mod tests {
     impl Oracle for TenSecondsEach {
         type Error = String;
 
-        async fn answer(&mut self, asked: &Asked, _: Timestamp) -> Result<Answer, String> {
+        async fn answer(&mut self, asked: &ActivityRequest, _: Timestamp) -> Result<PredictedResult, String> {
             let screw = asked.input.to_value()["screw"].clone();
             if screw == 7 {
                 return Err("screw 7 can't be seen".to_owned());
             }
             let output = Json::of(&screw).map_err(|e| e.to_string())?;
-            Ok(Answer { result: Ok(output), takes: Duration::from_secs(10) })
+            Ok(PredictedResult { result: Ok(output), takes: Duration::from_secs(10) })
         }
     }
 
-    fn foreseen(screws: u32) -> Result<Foresight, Unforeseeable<String>> {
+    fn predict(screws: u32) -> Result<DryRun, DryRunError<String>> {
         let registry = Registry::new().workflow("tighten", 1, tighten).activity::<Turn>(&Arc::new(()));
         let begins = Timestamp::from_micros(1_000_000_000_000_000);
         let input = Json::of(&screws).unwrap();
-        futures::executor::block_on(foresee(&registry, "tighten", &input, begins, &mut TenSecondsEach))
+        futures::executor::block_on(dry_run(&registry, "tighten", &input, begins, &mut TenSecondsEach))
     }
 
     #[test]
     fn a_run_is_foreseen_step_by_step_with_its_times() {
-        let foresight = foreseen(2).unwrap();
-        let begins = foresight.deeds[0].begins;
-        let told: Vec<String> = foresight
+        let prediction = predict(2).unwrap();
+        let begins = prediction.deeds[0].begins;
+        let received: Vec<String> = prediction
             .deeds
             .iter()
-            .map(|deed| {
-                let what = match &deed.what {
-                    Deed::Activity { asked, .. } => asked.summary.clone(),
-                    Deed::Gate { gate, .. } => format!("gate {gate}"),
-                    Deed::Sleep => "sleep".to_owned(),
-                    Deed::Hold { key, .. } => format!("hold {key}"),
-                    Deed::GiveBack { key } => format!("give back {key}"),
+            .map(|step| {
+                let what = match &step.what {
+                    DryRunStep::Activity { asked, .. } => asked.summary.clone(),
+                    DryRunStep::Gate { gate, .. } => format!("gate {gate}"),
+                    DryRunStep::Sleep => "sleep".to_owned(),
+                    DryRunStep::Hold { key, .. } => format!("hold {key}"),
+                    DryRunStep::GiveBack { key } => format!("give back {key}"),
                 };
-                format!("{}-{} {what}", deed.begins.since(begins).as_secs(), deed.ends.since(begins).as_secs())
+                format!("{}-{} {what}", step.begins.since(begins).as_secs(), step.ends.since(begins).as_secs())
             })
             .collect();
         let expect = [
@@ -334,14 +338,14 @@ mod tests {
             "20-80 sleep",
             "80-80 give back engine/stopped",
         ];
-        assert_eq!(told, expect);
-        assert_eq!(foresight.end.unwrap().to::<u32>().unwrap(), 1);
+        assert_eq!(received, expect);
+        assert_eq!(prediction.end.unwrap().to::<u32>().unwrap(), 1);
     }
 
     #[test]
     fn an_end_that_is_a_failure_is_foreseen_too() {
-        assert_eq!(foreseen(3).unwrap().end, Err(WorkflowError::Failed("too tight".to_owned())));
-        assert_eq!(foreseen(8), Err(Unforeseeable::Oracle("screw 7 can't be seen".to_owned())));
+        assert_eq!(predict(3).unwrap().end, Err(WorkflowError::Failed("too tight".to_owned())));
+        assert_eq!(predict(8), Err(DryRunError::Oracle("screw 7 can't be seen".to_owned())));
     }
 
     #[test]
@@ -349,7 +353,7 @@ mod tests {
         let registry = Registry::new().activity::<Turn>(&Arc::new(()));
         let input = Json::of(&Turn { screw: 4 }).unwrap();
         assert_eq!(registry.requests("turn", &input), ["TURN /screws/4"]);
-        let look = |name: &str| futures::executor::block_on(registry.look(name, &input, Arc::new(crate::SystemClock)));
+        let look = |name: &str| futures::executor::block_on(registry.run_activity(name, &input, Arc::new(crate::SystemClock)));
         assert_eq!(look("turn").unwrap().to::<u32>().unwrap(), 4);
         assert_eq!(look("push").unwrap_err().message, "this build has no activity push");
     }

@@ -6,14 +6,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use super::{Held, MirrorError};
+use super::{ReplicaContents, ReplicaError};
 use crate::event::Record;
 use crate::ids::RunId;
 use crate::time::Timestamp;
 
 /// How a mirror stands.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct MirrorState {
+pub struct ReplicaState {
     /// Every record of the journal up to this number is there, or is none of this mirror's concern.
     pub held_to: u64,
     /// How many runs it has something of.
@@ -32,20 +32,20 @@ pub struct MirrorState {
 
 /// Follows how a mirror stands; cheap to clone.
 #[derive(Clone)]
-pub struct MirrorWatch {
-    known: Arc<Mutex<Known>>,
+pub struct ReplicaWatch {
+    known: Arc<Mutex<PublishedState>>,
     changes: watch::Receiver<u64>,
 }
 
 /// The follower's side.
-pub(super) struct Board {
-    known: Arc<Mutex<Known>>,
+pub(super) struct StatePublisher {
+    known: Arc<Mutex<PublishedState>>,
     changes: watch::Sender<u64>,
 }
 
 #[derive(Default)]
-struct Known {
-    state: MirrorState,
+struct PublishedState {
+    state: ReplicaState,
     runs: HashMap<RunId, u64>,
     /// Whether it was found to be a mirror of this journal, and says itself whether it is required.
     attached: bool,
@@ -53,7 +53,7 @@ struct Known {
 
 /// What must be so before a worker changes anything outside.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Demand {
+pub enum BarrierCondition {
     /// The mirror has every event of the run.
     Holds,
     /// The mirror knows that it is not required any more: until then it vouches for more than it has.
@@ -63,18 +63,18 @@ pub enum Demand {
 /// Holds a worker back from changing anything outside.
 #[derive(Clone)]
 pub struct Barrier {
-    watch: MirrorWatch,
-    demand: Demand,
+    watch: ReplicaWatch,
+    demand: BarrierCondition,
 }
 
-impl Board {
-    pub(super) fn new(state: MirrorState) -> Self {
-        let known = Known { state, ..Known::default() };
+impl StatePublisher {
+    pub(super) fn new(state: ReplicaState) -> Self {
+        let known = PublishedState { state, ..PublishedState::default() };
         Self { known: Arc::new(Mutex::new(known)), changes: watch::Sender::new(0) }
     }
 
-    pub(super) fn watch(&self) -> MirrorWatch {
-        MirrorWatch { known: Arc::clone(&self.known), changes: self.changes.subscribe() }
+    pub(super) fn watch(&self) -> ReplicaWatch {
+        ReplicaWatch { known: Arc::clone(&self.known), changes: self.changes.subscribe() }
     }
 
     /// How many runs it is known to have had something of.
@@ -82,7 +82,7 @@ impl Board {
         lock(&self.known).state.runs
     }
 
-    pub(super) fn attached(&self, held: &Held) {
+    pub(super) fn attached(&self, held: &ReplicaContents) {
         self.change(|known| {
             known.runs = held.runs.iter().map(|(run, held)| (*run, held.last_seq)).collect();
             known.state.runs = known.runs.len() + held.let_go.len();
@@ -106,23 +106,23 @@ impl Board {
         });
     }
 
-    pub(super) fn failed(&self, error: &MirrorError, now: Timestamp) {
+    pub(super) fn failed(&self, error: &ReplicaError, now: Timestamp) {
         self.change(|known| {
             known.state.error = Some(error.to_string());
             known.state.since.get_or_insert(now);
-            known.state.refused = matches!(error, MirrorError::Refused(_));
+            known.state.refused = matches!(error, ReplicaError::Refused(_));
         });
     }
 
-    fn change(&self, change: impl FnOnce(&mut Known)) {
+    fn change(&self, change: impl FnOnce(&mut PublishedState)) {
         change(&mut lock(&self.known));
         self.changes.send_modify(|count| *count += 1);
     }
 }
 
-impl MirrorWatch {
+impl ReplicaWatch {
     /// How the mirror stands now.
-    pub fn state(&self) -> MirrorState {
+    pub fn state(&self) -> ReplicaState {
         lock(&self.known).state.clone()
     }
 
@@ -142,25 +142,25 @@ impl MirrorWatch {
     }
 
     /// A barrier for a worker.
-    pub fn barrier(&self, demand: Demand) -> Barrier {
+    pub fn barrier(&self, demand: BarrierCondition) -> Barrier {
         Barrier { watch: self.clone(), demand }
     }
 }
 
 impl Barrier {
     /// Whether a run whose last event is `seq` may change something outside now.
-    pub(crate) fn lets(&self, run: RunId, seq: u64) -> bool {
+    pub(crate) fn allows(&self, run: RunId, seq: u64) -> bool {
         match self.demand {
-            Demand::Holds => self.watch.holds(run, seq),
-            Demand::KnowsItIsNotRequired => self.watch.is_attached(),
+            BarrierCondition::Holds => self.watch.holds(run, seq),
+            BarrierCondition::KnowsItIsNotRequired => self.watch.is_attached(),
         }
     }
 
     /// What is waited for, and why not yet.
     pub(crate) fn why(&self) -> String {
         let what = match self.demand {
-            Demand::Holds => "waiting for the mirror to catch up",
-            Demand::KnowsItIsNotRequired => "waiting for the mirror to record that it is no longer required",
+            BarrierCondition::Holds => "waiting for the mirror to catch up",
+            BarrierCondition::KnowsItIsNotRequired => "waiting for the mirror to record that it is no longer required",
         };
         let error = self.watch.state().error.map(|error| format!(": {error}")).unwrap_or_default();
         format!("{what}{error}")
@@ -174,7 +174,7 @@ impl Barrier {
     }
 }
 
-fn lock(known: &Mutex<Known>) -> MutexGuard<'_, Known> {
+fn lock(known: &Mutex<PublishedState>) -> MutexGuard<'_, PublishedState> {
     // Nothing in these few lines can panic half-way.
     known.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -8,19 +8,19 @@ use crate::event::{Event, Record};
 
 /// What lies ahead in a history. Clones share it: the machine takes from it, and `ctx.patched` looks into it.
 #[derive(Clone)]
-pub(crate) struct Ahead(Arc<Mutex<Parts>>);
+pub(crate) struct Lookahead(Arc<Mutex<HistoryBuffer>>);
 
 /// The records in hand, and the rest that is being read beside the replay.
-struct Parts {
+struct HistoryBuffer {
     read: VecDeque<Record>,
     rest: Option<Receiver<Vec<Record>>>,
 }
 
-impl Ahead {
+impl Lookahead {
     /// A history that another thread reads, part by part, and closes at its end. Only the parts on their way are in memory,
     /// unless a look ahead needs all of it.
     pub(crate) fn arriving(rest: Receiver<Vec<Record>>) -> Self {
-        Self(Arc::new(Mutex::new(Parts { read: VecDeque::new(), rest: Some(rest) })))
+        Self(Arc::new(Mutex::new(HistoryBuffer { read: VecDeque::new(), rest: Some(rest) })))
     }
 
     /// Looks at the next record.
@@ -61,12 +61,12 @@ impl Ahead {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Parts> {
+    fn lock(&self) -> MutexGuard<'_, HistoryBuffer> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Parts {
+impl HistoryBuffer {
     /// Waits for the next part if there is nothing in hand.
     fn fill(&mut self) {
         while self.read.is_empty()
@@ -80,8 +80,8 @@ impl Parts {
     }
 }
 
-impl From<Vec<Record>> for Ahead {
+impl From<Vec<Record>> for Lookahead {
     fn from(records: Vec<Record>) -> Self {
-        Self(Arc::new(Mutex::new(Parts { read: records.into(), rest: None })))
+        Self(Arc::new(Mutex::new(HistoryBuffer { read: records.into(), rest: None })))
     }
 }

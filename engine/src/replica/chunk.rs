@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::MirrorError;
+use super::ReplicaError;
 use crate::event::Record;
 use crate::ids::RunId;
 use crate::journal::{DecodeFailure, JournalFormat, decode_event};
@@ -47,7 +47,7 @@ pub struct ChunkError {
 
 /// An event as it stands in a chunk.
 #[derive(Serialize, Deserialize)]
-struct Line {
+struct ChunkLine {
     /// The journal's, in which the event is written; a chunk may be begun by one build and go on under another.
     format: u32,
     seq: u64,
@@ -78,10 +78,10 @@ impl Chunk {
 }
 
 /// What to write so that the chunks of a run, of which `last` is the last, hold these records too; none is larger than `limit`.
-pub fn grow(run: RunId, last: Option<&Chunk>, records: &[Record], limit: usize) -> Result<Growth, MirrorError> {
+pub fn grow(run: RunId, last: Option<&Chunk>, records: &[Record], limit: usize) -> Result<Growth, ReplicaError> {
     let mut growth = Growth::default();
     for record in records {
-        let line = line(record).map_err(MirrorError::refused)?;
+        let line = line(record).map_err(ReplicaError::refused)?;
         if growth.new.is_empty()
             && let Some(mut grown) = growth.grown.take().or_else(|| last.cloned())
         {
@@ -118,19 +118,19 @@ pub fn events(run: RunId, chunks: &[Chunk]) -> Result<Vec<Record>, ChunkError> {
     }
     let number = last.map_or(1, |last| last.number);
     // A recorded value may have newlines of its own, so lines are for people only.
-    let lines = serde_json::Deserializer::from_slice(&text).into_iter::<Line>();
-    let line = |line: Result<Line, _>| line.map_err(|error| format!("an event can't be read: {error}"));
+    let lines = serde_json::Deserializer::from_slice(&text).into_iter::<ChunkLine>();
+    let line = |line: Result<ChunkLine, _>| line.map_err(|error| format!("an event can't be read: {error}"));
     lines.map(|read| line(read).and_then(|line| record(run, line)).map_err(|detail| ChunkError { number, detail })).collect()
 }
 
 fn line(record: &Record) -> Result<Vec<u8>, serde_json::Error> {
     let event = Json::of(&record.event)?;
-    let mut line = serde_json::to_vec(&Line { format: JournalFormat::CURRENT.0, seq: record.seq, at: record.at, event })?;
+    let mut line = serde_json::to_vec(&ChunkLine { format: JournalFormat::CURRENT.0, seq: record.seq, at: record.at, event })?;
     line.push(b'\n');
     Ok(line)
 }
 
-fn record(run: RunId, Line { format, seq, at, event }: Line) -> Result<Record, String> {
+fn record(run: RunId, ChunkLine { format, seq, at, event }: ChunkLine) -> Result<Record, String> {
     if format > JournalFormat::CURRENT.0 {
         return Err(format!("event {seq} has format {format}, from a newer windlass"));
     }

@@ -2,18 +2,18 @@
 //! promises to the worker, and the places. A mirror only ever has what the journal has made durable.
 
 mod chunk;
+mod contents;
 mod directory;
 mod follow;
-mod held;
 mod read;
 mod watch;
 
 pub use chunk::{Chunk, ChunkDigest, ChunkError, Growth, events, grow};
+pub use contents::{ReplicaContents, ReplicatedRun};
 pub use directory::Directory;
 pub use follow::{Follower, Selection};
-pub use held::{Held, HeldRun};
-pub use read::{Adoptable, MirrorCopy, adoptable, read_directory};
-pub use watch::{Barrier, Demand, MirrorState, MirrorWatch};
+pub use read::{Adoptable, ReplicaCopy, adoptable, read_directory};
+pub use watch::{Barrier, BarrierCondition, ReplicaState, ReplicaWatch};
 
 use std::collections::BTreeSet;
 
@@ -24,32 +24,39 @@ use crate::event::Record;
 use crate::ids::RunId;
 
 /// A place that keeps the records of a journal.
-pub trait MirrorTarget: Send + 'static {
+pub trait ReplicaTarget: Send + 'static {
     /// What it is called: a path, `cluster`.
     fn name(&self) -> String;
 
     /// Opens it, or opens it again after an error, and says what it holds. When this returns, a mirror that vouched and is not
     /// `required` any more vouches no longer.
-    fn open(&mut self, required: bool) -> BoxFuture<'_, Result<Held, MirrorError>>;
+    fn open(&mut self, required: bool) -> BoxFuture<'_, Result<ReplicaContents, ReplicaError>>;
 
     /// Learns which runs have ended, once it was found to be this journal's. A place with little room lets them go: it keeps
     /// that they have ended, and nothing else; those that it returns are not brought again.
-    fn let_go(&mut self, ended: BTreeSet<RunId>) -> BoxFuture<'_, Result<BTreeSet<RunId>, MirrorError>> {
+    fn release_ended(&mut self, ended: BTreeSet<RunId>) -> BoxFuture<'_, Result<BTreeSet<RunId>, ReplicaError>> {
+        #[expect(deprecated, reason = "targets that implement the former name must still be called")]
+        self.let_go(ended)
+    }
+
+    /// The former name of [`release_ended`](Self::release_ended), which calls it by default.
+    #[deprecated(note = "renamed to `release_ended`")]
+    fn let_go(&mut self, ended: BTreeSet<RunId>) -> BoxFuture<'_, Result<BTreeSet<RunId>, ReplicaError>> {
         drop(ended);
         async { Ok(BTreeSet::new()) }.boxed()
     }
 
     /// Vouches from now on, to whoever adopts from it, that nothing was changed outside before it had the intent. Said when it
     /// has every record: what was recorded before it was required may have been acted on already.
-    fn vouch(&mut self) -> BoxFuture<'_, Result<(), MirrorError>>;
+    fn vouch(&mut self) -> BoxFuture<'_, Result<(), ReplicaError>>;
 
     /// Makes the records durable there, in the order given. After an error it is opened again.
-    fn put(&mut self, records: Vec<Record>) -> BoxFuture<'_, Result<(), MirrorError>>;
+    fn put(&mut self, records: Vec<Record>) -> BoxFuture<'_, Result<(), ReplicaError>>;
 }
 
 /// Why a mirror does not take records.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum MirrorError {
+pub enum ReplicaError {
     /// It may take them later: full, not reachable, no answer.
     #[error("{0}")]
     Trouble(String),
@@ -58,7 +65,7 @@ pub enum MirrorError {
     Refused(String),
 }
 
-impl MirrorError {
+impl ReplicaError {
     /// It may work later.
     pub fn trouble(error: impl std::fmt::Display) -> Self {
         Self::Trouble(error.to_string())

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use super::directory::{ABOUT, said};
-use super::{Held, MirrorError};
+use super::directory::{MANIFEST, read_manifest};
+use super::{ReplicaContents, ReplicaError};
 use crate::event::{Event, Record};
 use crate::ids::RunId;
 use crate::journal::{JournalError, Position, Scanner};
 
 /// The mirror of one journal.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct MirrorCopy {
+pub struct ReplicaCopy {
     /// The journal's id.
     pub journal: String,
     /// Whether nothing was changed outside before the mirror had the intent.
@@ -36,14 +36,14 @@ pub struct Adoptable {
     pub records: Vec<Record>,
 }
 
-impl MirrorCopy {
+impl ReplicaCopy {
     /// Gathers the records of one journal, in order; the first that does not follow on the one before is named.
     pub fn of(
         journal: String,
         required: bool,
         records: impl IntoIterator<Item = Result<Record, String>>,
     ) -> Result<Self, String> {
-        let mut held = Held::default();
+        let mut held = ReplicaContents::default();
         let mut copy = Self { journal, required, open: BTreeMap::new(), ended: BTreeSet::new() };
         for record in records {
             let record = record?;
@@ -63,7 +63,7 @@ impl MirrorCopy {
 ///
 /// A run that was adopted stands in two of them. Its former worker may have recorded something after it lost the run, so the history
 /// with more adoptions counts, and then the longer one. Two that parted without an adoption are nobody's to choose between.
-pub fn adoptable(copies: &[MirrorCopy]) -> Result<Vec<Adoptable>, MirrorError> {
+pub fn adoptable(copies: &[ReplicaCopy]) -> Result<Vec<Adoptable>, ReplicaError> {
     let mut found: BTreeMap<RunId, Adoptable> = BTreeMap::new();
     let open = copies.iter().flat_map(|copy| copy.open.iter().map(move |(run, records)| (copy, *run, records)));
     for (copy, run, records) in open.filter(|(_, run, _)| !copies.iter().any(|copy| copy.ended.contains(run))) {
@@ -78,35 +78,35 @@ pub fn adoptable(copies: &[MirrorCopy]) -> Result<Vec<Adoptable>, MirrorError> {
     Ok(runs)
 }
 
-fn latest(one: Adoptable, other: Adoptable) -> Result<Adoptable, MirrorError> {
+fn latest(one: Adoptable, other: Adoptable) -> Result<Adoptable, ReplicaError> {
     let adoptions = |run: &Adoptable| run.records.iter().filter(|r| matches!(r.event, Event::RunAdopted { .. })).count();
     let rank = |run: &Adoptable| (adoptions(run), run.records.len());
     let (less, more) = if rank(&one) <= rank(&other) { (one, other) } else { (other, one) };
     let same = |(a, b): (&Record, &Record)| (a.seq, a.at, &a.event) == (b.seq, b.at, &b.event);
     if adoptions(&less) == adoptions(&more) && !less.records.iter().zip(&more.records).all(same) {
         let (run, a, b) = (less.run, less.journal, more.journal);
-        return Err(MirrorError::refused(format!("run {run:#} continued separately in journals {a} and {b}")));
+        return Err(ReplicaError::refused(format!("run {run:#} continued separately in journals {a} and {b}")));
     }
     Ok(more)
 }
 
 /// Reads what a directory holds: the mirrors of journals, or a single journal's folder.
-pub fn read_directory(root: &Path) -> Result<Vec<MirrorCopy>, MirrorError> {
+pub fn read_directory(root: &Path) -> Result<Vec<ReplicaCopy>, ReplicaError> {
     if root.join("log").is_dir() {
         return Ok(vec![read_one(root)?]);
     }
-    let failed = |error: std::io::Error| MirrorError::trouble(format!("{} can't be read: {error}", root.display()));
+    let failed = |error: std::io::Error| ReplicaError::trouble(format!("{} can't be read: {error}", root.display()));
     let mut folders: Vec<_> = fs::read_dir(root).map_err(failed)?.collect::<Result<_, _>>().map_err(failed)?;
     folders.sort_by_key(fs::DirEntry::file_name);
     folders.iter().map(fs::DirEntry::path).filter(|path| path.join("log").is_dir()).map(|path| read_one(&path)).collect()
 }
 
-fn read_one(dir: &Path) -> Result<MirrorCopy, MirrorError> {
-    let about = said(&dir.join(ABOUT));
+fn read_one(dir: &Path) -> Result<ReplicaCopy, ReplicaError> {
+    let manifest = read_manifest(&dir.join(MANIFEST));
     let name = dir.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let mut scan = Scanner::new(dir.join("log"), Position::START).checking_chain();
     let mut next = || -> Result<Option<Record>, JournalError> { if scan.advance()? { scan.record() } else { Ok(None) } };
     let records = std::iter::from_fn(|| next().transpose()).map(|record| record.map_err(|error| error.to_string()));
-    MirrorCopy::of(name, about.is_some_and(|about| about.required), records)
-        .map_err(|detail| MirrorError::refused(format!("{} can't be used: {detail}", dir.display())))
+    ReplicaCopy::of(name, manifest.is_some_and(|manifest| manifest.required), records)
+        .map_err(|detail| ReplicaError::refused(format!("{} can't be used: {detail}", dir.display())))
 }

@@ -6,13 +6,13 @@ use crate::replay::mismatch::kind_of;
 
 /// The build that recorded last, and the last command with a place that it recorded.
 #[derive(Default)]
-pub(crate) struct Trail {
+pub(crate) struct Provenance {
     build: String,
     last: Option<(CommandId, &'static str)>,
     last_site: String,
 }
 
-impl Trail {
+impl Provenance {
     /// The build that recorded the events that follow.
     pub(crate) fn built_by(&mut self, build: &str) {
         build.clone_into(&mut self.build);

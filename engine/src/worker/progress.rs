@@ -6,11 +6,11 @@ use crate::json::Json;
 use crate::time::Timestamp;
 
 /// A wait whose numbers change all the time is noted so often at the most.
-const NOTED_AGAIN: Duration = Duration::from_secs(60);
+const RENOTE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What an attempt said last.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Said {
+pub(super) struct LastProgress {
     pub(super) text: String,
     /// The same for programs.
     pub(super) details: Option<Json>,
@@ -20,21 +20,21 @@ pub(super) struct Said {
     pub(super) noted: Timestamp,
 }
 
-impl Said {
+impl LastProgress {
     /// Said for the first time, and noted.
     pub(super) fn new(text: String, details: Option<Json>, at: Timestamp) -> Self {
         Self { text, details, since: at, noted: at }
     }
 
     /// What is known after an attempt said something, and whether it is to be noted; none if it had said just that.
-    pub(super) fn news(known: Option<&Self>, text: &str, details: Option<&Json>, at: Timestamp) -> Option<(Self, bool)> {
+    pub(super) fn update(known: Option<&Self>, text: &str, details: Option<&Json>, at: Timestamp) -> Option<(Self, bool)> {
         let new = Self::new(text.to_owned(), details.cloned(), at);
         let Some(known) = known.filter(|known| is_alike(&known.text, text)) else { return Some((new, true)) };
         if known.text == text && known.details == new.details {
             return None;
         }
         // Only words are noted, so details alone are no reason.
-        let is_due = known.text != text && at.since(known.noted) >= NOTED_AGAIN;
+        let is_due = known.text != text && at.since(known.noted) >= RENOTE_INTERVAL;
         let noted = if is_due { at } else { known.noted };
         Some((Self { since: known.since, noted, ..new }, is_due))
     }
@@ -73,28 +73,29 @@ mod tests {
     #[test]
     fn a_wait_that_counts_is_noted_once_a_minute_and_says_since_when() {
         let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);
-        let mut known: Option<Said> = None;
+        let mut known: Option<LastProgress> = None;
         let mut noted = Vec::new();
         for second in (0..=130).step_by(2) {
-            let (said, is_noted) = Said::news(known.as_ref(), &format!("waited {second} s"), None, at(second)).unwrap();
-            assert_eq!(said.since, at(0));
+            let (reported, is_noted) =
+                LastProgress::update(known.as_ref(), &format!("waited {second} s"), None, at(second)).unwrap();
+            assert_eq!(reported.since, at(0));
             noted.extend(is_noted.then_some(second));
-            known = Some(said);
+            known = Some(reported);
         }
         assert_eq!(noted, [0, 60, 120]);
-        assert_eq!(Said::news(known.as_ref(), "waited 130 s", None, at(132)), None);
-        let done = Said::new("done".to_owned(), None, at(132));
-        assert_eq!(Said::news(known.as_ref(), "done", None, at(132)), Some((done, true)));
+        assert_eq!(LastProgress::update(known.as_ref(), "waited 130 s", None, at(132)), None);
+        let done = LastProgress::new("done".to_owned(), None, at(132));
+        assert_eq!(LastProgress::update(known.as_ref(), "done", None, at(132)), Some((done, true)));
     }
 
     #[test]
     fn new_details_are_news_but_are_not_noted() {
         let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);
         let details = |node: &str| Json::of(node).unwrap();
-        let known = Said::new("rolling".to_owned(), Some(details("a")), at(0));
-        let news = |node: &str| Said::news(Some(&known), "rolling", Some(&details(node)), at(300));
-        assert_eq!(news("a"), None);
-        let (said, is_noted) = news("b").unwrap();
-        assert_eq!((said.since, said.details, is_noted), (at(0), Some(details("b")), false));
+        let known = LastProgress::new("rolling".to_owned(), Some(details("a")), at(0));
+        let update = |node: &str| LastProgress::update(Some(&known), "rolling", Some(&details(node)), at(300));
+        assert_eq!(update("a"), None);
+        let (reported, is_noted) = update("b").unwrap();
+        assert_eq!((reported.since, reported.details, is_noted), (at(0), Some(details("b")), false));
     }
 }

@@ -12,12 +12,12 @@ use windlass_cluster::openstack::{CloudAccess, Secret};
 use windlass_engine::{Clock, Timestamp};
 use windlass_runner::{Failure, FailureClass};
 use windlass_sim::hazards::{self, Faults};
-use windlass_sim::kube_ovn::real::{RealRaft, Settings};
+use windlass_sim::kube_ovn::real::{RealRaft, RealSettings};
 use windlass_sim::kube_ovn::{self, KubeOvnShape};
 use windlass_sim::scenario::BUILT_IN;
 use windlass_sim::serve::random_id;
-use windlass_sim::shape::{NetworkPlugin, PoolShape};
-use windlass_sim::snapshot::Snapshot;
+use windlass_sim::shape::{CniPlugin, PoolShape};
+use windlass_sim::snapshot::SnapshotFile;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
 use crate::output::format::PushLine as _;
@@ -44,7 +44,7 @@ pub(crate) struct ShapeArgs {
     kube_ovn: Option<String>,
     /// Pod network plugin
     #[arg(long, value_name = "PLUGIN", value_parser = network, conflicts_with = "kube_ovn", global = true, help_heading = CLUSTER)]
-    network: Option<NetworkPlugin>,
+    network: Option<CniPlugin>,
     /// What else the cluster has: windows, image-mode, virtual-machines, databases, node-health-checks, aro, multi-arch
     #[arg(long, value_name = "NAME,…", conflicts_with_all = ["kube_ovn", "from"], global = true, help_heading = CLUSTER)]
     with: Option<String>,
@@ -93,9 +93,9 @@ impl ShapeArgs {
     /// workflow is for, whatever was asked for.
     pub(crate) fn plan(&self, suit: impl Fn(&mut ClusterShape)) -> Result<PlannedSim, Failure> {
         let faults = Faults::read(self.faults.as_deref().unwrap_or_default()).map_err(|e| instructed(&e.to_string()))?;
-        let copied = self.from.as_deref().map(Snapshot::load).transpose().map_err(|e| instructed(&e.to_string()))?;
+        let copied = self.from.as_deref().map(SnapshotFile::load).transpose().map_err(|e| instructed(&e.to_string()))?;
         let epoch = copied.as_ref().map_or_else(epoch, |copied| copied.taken);
-        let notes = copied.as_ref().map(Snapshot::notes).unwrap_or_default();
+        let notes = copied.as_ref().map(SnapshotFile::notes).unwrap_or_default();
         let mut shape = match copied {
             Some(copied) => copied.shape(self.seed()),
             None => self.shape()?,
@@ -117,9 +117,9 @@ impl ShapeArgs {
         if let Some(plugin) = self.network {
             shape.network = plugin;
             // Who names it looks at what migrations of the network do; Kuryr has nothing like it.
-            shape.egress = plugin != NetworkPlugin::Kuryr;
+            shape.egress = plugin != CniPlugin::Kuryr;
         }
-        if shape.network == NetworkPlugin::Kuryr {
+        if shape.network == CniPlugin::Kuryr {
             shape.suit_kuryr();
         }
         if let Some(pools) = &self.pools {
@@ -200,7 +200,7 @@ impl PlannedSim {
         let Some(kube_ovn) = &mut self.shape.kube_ovn else {
             return Err(Failure::usage("--raft needs Kube-OVN", "add --kube-ovn"));
         };
-        let raft = RealRaft::new(Settings::default()).map_err(|e| {
+        let raft = RealRaft::new(RealSettings::default()).map_err(|e| {
             Failure::new(FailureClass::Failed, format!("can't run real raft servers here: {e}"), "leave out --raft real")
         })?;
         kube_ovn.address_base = raft.address(1);
@@ -245,9 +245,9 @@ fn kube_ovn_version(text: &str) -> Result<String, String> {
 }
 
 /// Reads the name of a network plugin.
-fn network(text: &str) -> Result<NetworkPlugin, String> {
-    let known = NetworkPlugin::ALL.map(NetworkPlugin::name).join(", ");
-    NetworkPlugin::named(text).ok_or_else(|| format!("{text:?} is not a simulated network plugin; use one of: {known}"))
+fn network(text: &str) -> Result<CniPlugin, String> {
+    let known = CniPlugin::ALL.map(CniPlugin::name).join(", ");
+    CniPlugin::named(text).ok_or_else(|| format!("{text:?} is not a simulated network plugin; use one of: {known}"))
 }
 
 /// The simulated cluster's errors say what could not be done, a colon, and what to do.

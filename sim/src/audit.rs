@@ -42,7 +42,7 @@ pub struct ReadKey {
 
 /// A request as RBAC judges it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Access {
+pub struct AuditedAccess {
     /// `get`, `patch`.
     pub verb: String,
     /// `plural[.group][/subresource]`.
@@ -55,13 +55,13 @@ pub struct Access {
 
 /// The record of what clients did; clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct Audit(Arc<Mutex<Inner>>);
+pub struct Audit(Arc<Mutex<AuditState>>);
 
 #[derive(Debug, Default)]
-struct Inner {
+struct AuditState {
     records: Vec<AuditRecord>,
     reads: BTreeMap<ReadKey, u64>,
-    accesses: BTreeSet<Access>,
+    accesses: BTreeSet<AuditedAccess>,
     read: watch::Sender<u64>,
     written: watch::Sender<u64>,
     file: Option<File>,
@@ -76,11 +76,11 @@ impl Audit {
     }
 
     /// Everything that clients needed a permission for.
-    pub fn accesses(&self) -> BTreeSet<Access> {
+    pub fn accesses(&self) -> BTreeSet<AuditedAccess> {
         self.lock().accesses.clone()
     }
 
-    pub(crate) fn accessed(&self, access: Access) {
+    pub(crate) fn accessed(&self, access: AuditedAccess) {
         self.lock().accesses.insert(access);
     }
 
@@ -157,7 +157,7 @@ impl Audit {
         WatchGuard(self.clone())
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, AuditState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -31,7 +31,7 @@ impl fmt::Display for Violation {
 
 /// What was temporary before the maintenance began.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Baseline {
+pub struct ClusterBaseline {
     paused_pools: BTreeMap<String, bool>,
     paused_checks: BTreeSet<String>,
     pause_requests: BTreeMap<String, BTreeSet<String>>,
@@ -42,7 +42,7 @@ pub struct Baseline {
     version: String,
 }
 
-impl Baseline {
+impl ClusterBaseline {
     /// Remembers the cluster as it is now.
     pub fn of(sim: &Sim) -> Self {
         let store = sim.store();
@@ -74,7 +74,7 @@ impl Baseline {
             found.extend(rebooted(&ledger.reboots, &kept, times..=times));
             found.extend(rebooted(&ledger.reboots, &lost, 0..=times));
         }
-        found.extend(self.with_resumed_pools(sim).check_given_back(sim));
+        found.extend(self.with_resumed_pools(sim).check_reverted(sim));
         found.extend(no_machine_deleted(&ledger));
         found.extend(no_node_remediated(&ledger));
         found.extend(budgets_kept(&ledger));
@@ -89,7 +89,7 @@ impl Baseline {
     }
 
     /// That everything temporary is as it was: also after a cancelled or failed maintenance.
-    pub fn check_given_back(&self, sim: &Sim) -> Vec<Violation> {
+    pub fn check_reverted(&self, sim: &Sim) -> Vec<Violation> {
         let mut found = vec![];
         let pools = paused_pools(sim.store());
         let (now, then): (BTreeSet<&String>, BTreeSet<&String>) = (pools.keys().collect(), self.paused_pools.keys().collect());
@@ -256,8 +256,8 @@ pub fn rebooted(reboots: &[Reboot], nodes: &BTreeSet<&String>, times: RangeInclu
         let boots: BTreeSet<&str> = own.iter().map(|r| r.boot_id.as_str()).collect();
         if !times.contains(&own.len()) || boots.len() != own.len() {
             let when: Vec<String> = own.iter().map(|r| format!("{} into {}", r.at, r.config)).collect();
-            let most = times.end();
-            found.push(Violation(format!("{node} rebooted {} times ({}), expected {most}", own.len(), when.join("; "))));
+            let max = times.end();
+            found.push(Violation(format!("{node} rebooted {} times ({}), expected {max}", own.len(), when.join("; "))));
         }
     }
     found

@@ -16,11 +16,11 @@ pub struct SimClock {
     epoch: DateTime<Utc>,
     start: Instant,
     speed: f64,
-    jumped: Arc<Jumped>,
+    jumped: Arc<ClockOffset>,
 }
 
 #[derive(Debug, Default)]
-struct Jumped {
+struct ClockOffset {
     millis: AtomicI64,
     happened: Notify,
 }

@@ -44,7 +44,7 @@ pub struct Output {
 
 impl Output {
     /// A command that ended well with this text.
-    pub fn said(text: impl Into<Vec<u8>>) -> Self {
+    pub fn success(text: impl Into<Vec<u8>>) -> Self {
         Self { stdout: text.into(), ..Self::default() }
     }
 

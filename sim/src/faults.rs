@@ -28,9 +28,9 @@ pub struct ApiFault {
     pub on: Match,
     /// When.
     #[serde(default)]
-    pub when: When,
+    pub when: FaultTrigger,
     /// What happens.
-    pub effect: Effect,
+    pub effect: FaultEffect,
 }
 
 /// Which requests a fault hits; what is left out matches everything.
@@ -53,7 +53,7 @@ pub struct Match {
 /// When a fault fires; what is left out does not limit it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct When {
+pub struct FaultTrigger {
     /// From this many virtual seconds after the start.
     pub from_seconds: Option<f64>,
     /// Until this many virtual seconds after the start.
@@ -69,7 +69,7 @@ pub struct When {
 /// What a fault does.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum Effect {
+pub enum FaultEffect {
     /// The reply is this HTTP status; the request is not carried out, unless `applied`.
     Status {
         /// The HTTP status, e.g. 429, 503 or 504.
@@ -108,9 +108,9 @@ pub enum Effect {
 
 /// What the faults do to one request.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Verdict {
+pub(crate) struct FaultDecision {
     pub(crate) delay: Duration,
-    pub(crate) effect: Option<Effect>,
+    pub(crate) effect: Option<FaultEffect>,
 }
 
 /// A request, as far as faults look at it.
@@ -125,21 +125,21 @@ pub(crate) struct Subject<'a> {
 
 /// The interpreter of a fault script; clones share its counters.
 #[derive(Clone, Debug)]
-pub struct Faults {
+pub struct FaultInjector {
     clock: SimClock,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<InjectorState>>,
 }
 
 #[derive(Debug)]
-struct State {
+struct InjectorState {
     faults: Vec<(ApiFault, u64)>,
     rng: Rng,
 }
 
-impl Faults {
+impl FaultInjector {
     /// An interpreter of `script`, whose spans count from the clock's epoch.
     pub fn new(clock: SimClock, script: FaultScript, seed: u64) -> Self {
-        let state = State { faults: Vec::new(), rng: Rng::new(seed).fork("faults") };
+        let state = InjectorState { faults: Vec::new(), rng: Rng::new(seed).fork("faults") };
         let faults = Self { clock, state: Arc::new(Mutex::new(state)) };
         faults.add(script);
         faults
@@ -156,10 +156,10 @@ impl Faults {
     }
 
     /// Decides on one request, and counts it.
-    pub(crate) fn judge(&self, subject: &Subject<'_>) -> Verdict {
+    pub(crate) fn evaluate(&self, subject: &Subject<'_>) -> FaultDecision {
         let mut state = self.lock();
         let state = &mut *state;
-        let mut verdict = Verdict::default();
+        let mut verdict = FaultDecision::default();
         if state.faults.is_empty() {
             return verdict;
         }
@@ -172,7 +172,7 @@ impl Faults {
             if !fault.when.fires(*seen) || fault.when.probability.is_some_and(|p| !state.rng.chance(p)) {
                 continue;
             }
-            if let Effect::Delay { seconds } = fault.effect {
+            if let FaultEffect::Delay { seconds } = fault.effect {
                 verdict.delay += Duration::try_from_secs_f64(seconds).unwrap_or_default();
             } else if verdict.effect.is_none() {
                 verdict.effect = Some(fault.effect.clone());
@@ -184,19 +184,19 @@ impl Faults {
     /// Whether such a request would get 403.
     pub(crate) fn forbids(&self, subject: &Subject<'_>) -> bool {
         let now = self.seconds();
-        let hit = |f: &ApiFault| f.effect == Effect::Forbidden && f.when.spans(now) && f.on.hits(subject);
+        let hit = |f: &ApiFault| f.effect == FaultEffect::Forbidden && f.when.spans(now) && f.on.hits(subject);
         self.lock().faults.iter().any(|(f, _)| hit(f))
     }
 
     /// Whether any rule takes a permission away.
     pub(crate) fn forbids_any(&self) -> bool {
-        self.lock().faults.iter().any(|(fault, _)| fault.effect == Effect::Forbidden)
+        self.lock().faults.iter().any(|(fault, _)| fault.effect == FaultEffect::Forbidden)
     }
 
     /// When the next outage begins that breaks every open connection.
     pub(crate) fn next_outage(&self) -> Option<DateTime<Utc>> {
         let now = self.seconds();
-        let of_all = |f: &&(ApiFault, u64)| f.0.effect == Effect::Outage && f.0.on == Match::default();
+        let of_all = |f: &&(ApiFault, u64)| f.0.effect == FaultEffect::Outage && f.0.on == Match::default();
         let state = self.lock();
         let starts = state.faults.iter().filter(of_all).filter(|(f, _)| f.when.to_seconds.is_none_or(|to| to > now));
         let next = starts.filter_map(|(f, _)| f.when.from_seconds).filter(|from| *from > now).min_by(f64::total_cmp)?;
@@ -208,7 +208,7 @@ impl Faults {
         self.clock.elapsed().as_secs_f64()
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, InjectorState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -223,7 +223,7 @@ impl Match {
     }
 }
 
-impl When {
+impl FaultTrigger {
     fn spans(&self, now: f64) -> bool {
         self.from_seconds.is_none_or(|from| now >= from) && self.to_seconds.is_none_or(|to| now < to)
     }
@@ -258,7 +258,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn faults_fire_on_the_nth_match_in_their_span() {
         let clock = SimClock::new(DateTime::default(), 1.0);
-        let faults = Faults::new(
+        let faults = FaultInjector::new(
             clock.clone(),
             script(
                 "
@@ -280,18 +280,18 @@ api:
         );
         let cv = subject(Verb::Patch, "clusterversions.config.openshift.io", "version");
         let nodes = subject(Verb::List, "nodes", "");
-        assert_eq!(faults.judge(&cv), Verdict { delay: Duration::from_millis(2500), effect: None });
-        assert_eq!(faults.judge(&nodes), Verdict::default());
-        assert_eq!(faults.judge(&cv).effect, Some(Effect::ResetAfter));
-        assert_eq!(faults.judge(&cv), Verdict::default());
+        assert_eq!(faults.evaluate(&cv), FaultDecision { delay: Duration::from_millis(2500), effect: None });
+        assert_eq!(faults.evaluate(&nodes), FaultDecision::default());
+        assert_eq!(faults.evaluate(&cv).effect, Some(FaultEffect::ResetAfter));
+        assert_eq!(faults.evaluate(&cv), FaultDecision::default());
         assert_eq!(faults.next_outage(), Some(clock.epoch() + TimeDelta::seconds(500)));
         clock.sleep(Duration::from_secs(60)).await;
-        let status = Effect::Status { code: 503, retry_after_seconds: Some(5), applied: false };
-        assert_eq!(faults.judge(&nodes).effect, Some(status));
+        let status = FaultEffect::Status { code: 503, retry_after_seconds: Some(5), applied: false };
+        assert_eq!(faults.evaluate(&nodes).effect, Some(status));
         clock.sleep(Duration::from_secs(60)).await;
-        assert_eq!(faults.judge(&nodes).effect, None);
+        assert_eq!(faults.evaluate(&nodes).effect, None);
         clock.sleep(Duration::from_secs(400)).await;
-        assert_eq!(faults.judge(&nodes).effect, Some(Effect::Outage));
+        assert_eq!(faults.evaluate(&nodes).effect, Some(FaultEffect::Outage));
         assert_eq!(faults.next_outage(), None);
     }
 

@@ -11,7 +11,7 @@ use crate::api::ApiService;
 use crate::clock::SimClock;
 use crate::rng::Rng;
 use crate::store::resources::{CLUSTEROPERATORS, NODES};
-use crate::store::{Resource, Store};
+use crate::store::{ResourceType, Store};
 use crate::world::json::{name, namespace, text};
 
 /// The objects of a cluster, status included.
@@ -25,7 +25,7 @@ use crate::world::json::{name, namespace, text};
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct FrozenCluster {
-    objects: Vec<(&'static Resource, Value)>,
+    objects: Vec<(&'static ResourceType, Value)>,
     left_out: BTreeMap<String, usize>,
 }
 
@@ -84,7 +84,7 @@ impl FrozenCluster {
 
     /// The release of Kubernetes that the control plane runs.
     fn kubernetes(&self) -> Option<String> {
-        let of = |wanted: Resource| self.objects.iter().filter(move |(r, _)| **r == wanted).map(|(_, object)| object);
+        let of = |wanted: ResourceType| self.objects.iter().filter(move |(r, _)| **r == wanted).map(|(_, object)| object);
         let operator = of(CLUSTEROPERATORS).find(|object| name(object) == "kube-apiserver");
         let versions = operator.and_then(|object| object["status"]["versions"].as_array()).into_iter().flatten();
         let operand = versions.filter(|v| v["name"] == "kube-apiserver").find_map(|v| v["version"].as_str());

@@ -30,7 +30,7 @@ pub use faults::FaultScript;
 pub use frozen::{FrozenCluster, FrozenError};
 pub use rng::Rng;
 pub use scenario::Scenario;
-pub use serve::Server;
+pub use serve::SimServer;
 pub use sim::Sim;
 pub use store::Store;
 pub use world::shape::ClusterShape;

@@ -1,8 +1,9 @@
 //! The API server over HTTPS on loopback. TLS is not for show: client-go sends no tokens over plain HTTP.
 
 use std::fs::{self, OpenOptions};
-use std::io;
+use std::io::{self, Write};
 use std::net::{Ipv4Addr, SocketAddr};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
@@ -13,13 +14,13 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::api::ApiService;
 use crate::clock::SimClock;
-use crate::openstack::Account;
+use crate::openstack::SimAccount;
 use crate::tls::{accept, acceptor, loopback_names};
 use crate::update_service::UpdateServer;
 
 /// A served API server; dropping it closes its connections.
 #[derive(Debug)]
-pub struct Server {
+pub struct SimServer {
     address: SocketAddr,
     kubeconfig: PathBuf,
     clouds: Option<PathBuf>,
@@ -30,12 +31,12 @@ pub struct Server {
 }
 
 /// A fresh certificate for loopback and the key that goes with it.
-struct Identity {
+struct TlsIdentity {
     pem: String,
     acceptor: TlsAcceptor,
 }
 
-impl Identity {
+impl TlsIdentity {
     fn new() -> io::Result<Self> {
         let made = rcgen::generate_simple_self_signed(loopback_names()).map_err(io::Error::other)?;
         let acceptor = acceptor(vec![made.cert.der().clone()], &made.signing_key)?;
@@ -43,7 +44,7 @@ impl Identity {
     }
 }
 
-impl Server {
+impl SimServer {
     /// Serves on a port of loopback (0: any free one) and writes `kubeconfig`, `token` and `audit.jsonl` to `dir`.
     pub async fn start(service: ApiService, dir: &Path, port: u16) -> io::Result<Self> {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
@@ -51,7 +52,7 @@ impl Server {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
         let address = listener.local_addr()?;
         let token = random_token()?;
-        let identity = Identity::new()?;
+        let identity = TlsIdentity::new()?;
         let kubeconfig = dir.join("kubeconfig");
         let token_file = dir.join("token");
         write_private(&token_file, &token)?;
@@ -68,11 +69,11 @@ impl Server {
     }
 
     /// Writes `clouds.yaml` beside the kubeconfig, with the cloud called `openstack`.
-    pub(crate) fn introduce(&mut self, account: &Account) -> io::Result<()> {
+    pub(crate) fn introduce(&mut self, account: &SimAccount) -> io::Result<()> {
         let dir = self.kubeconfig.parent().unwrap_or(Path::new("."));
         let (clouds, certificate) = (dir.join("clouds.yaml"), dir.join("ca.pem"));
         write_private(&certificate, &self.certificate)?;
-        let Account { auth_path, region, application_credential_id: id, application_credential_secret: secret, .. } = account;
+        let SimAccount { auth_path, region, application_credential_id: id, application_credential_secret: secret, .. } = account;
         let text = format!(
             "clouds:\n  openstack:\n    auth_type: v3applicationcredential\n    region_name: {region}\n    cacert: {}\n    auth:\n      \
              auth_url: https://{}{auth_path}\n      application_credential_id: {id}\n      application_credential_secret: {secret}\n",
@@ -105,7 +106,7 @@ impl Server {
     }
 }
 
-impl Drop for Server {
+impl Drop for SimServer {
     fn drop(&mut self) {
         self.accepting.abort();
     }

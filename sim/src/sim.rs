@@ -16,21 +16,21 @@ use crate::clock::SimClock;
 use crate::controllers::Controllers;
 use crate::controllers::cvo::updates::retrieve;
 use crate::controllers::ledger::{Ledger, Reboot};
-use crate::faults::{FaultScript, Faults};
+use crate::faults::{FaultInjector, FaultScript};
 use crate::kube_ovn::objects::KUBELET;
 use crate::kube_ovn::{self, Backend, KubeOvn};
 use crate::kuryr;
-use crate::machine_daemon::{Hosts, Units};
+use crate::machine_daemon::{MachineDaemons, Units};
 use crate::openstack::OpenStack;
 use crate::scenario::{Scenario, WorldFault};
-use crate::serve::Server;
+use crate::serve::SimServer;
 use crate::store::resources::{CLUSTERVERSIONS, CONFIGMAPS, NAMESPACES, NODES, PROXIES};
 use crate::store::{ApiError, Store};
 use crate::update_service::UpdateServer;
-use crate::world::alerts::standing;
-use crate::world::graph::{Release, UpdateGraph};
+use crate::world::alerts::active;
+use crate::world::graph::{SimGraph, SimRelease};
 use crate::world::json::{name, node_ready, text};
-use crate::world::shape::{ClusterShape, NetworkPlugin, Platform};
+use crate::world::shape::{ClusterShape, CniPlugin, Platform};
 use crate::world::{overlay, populate};
 
 /// A running simulated cluster; dropping it stops its controllers.
@@ -38,7 +38,7 @@ use crate::world::{overlay, populate};
 pub struct Sim {
     service: ApiService,
     ledger: Arc<Mutex<Ledger>>,
-    graph: Arc<Mutex<UpdateGraph>>,
+    graph: Arc<Mutex<SimGraph>>,
     cluster_id: String,
     disconnected: bool,
     /// Whether the update service has a host of its own, as in every served cluster.
@@ -73,7 +73,7 @@ impl Sim {
         clock: SimClock,
         backend: Option<Arc<dyn Backend>>,
     ) -> Result<Self, ApiError> {
-        if shape.network == NetworkPlugin::Kuryr {
+        if shape.network == CniPlugin::Kuryr {
             shape.suit_kuryr();
         }
         let store = Store::new(clock, shape.seed);
@@ -93,14 +93,14 @@ impl Sim {
             service.serve_openstack(openstack.clone());
         }
         let installed = shape.kube_ovn.as_ref().map(|kube_ovn| kube_ovn::install(&store, &shape, kube_ovn, backend));
-        let kube_ovn = installed.transpose()?.map(|(rooms, handle)| {
-            service.run_containers(rooms);
+        let kube_ovn = installed.transpose()?.map(|(containers, handle)| {
+            service.run_containers(containers);
             handle
         });
         if kube_ovn.is_none() {
-            service.run_containers(Arc::new(Hosts::new(store.clone(), Arc::clone(&units))));
+            service.run_containers(Arc::new(MachineDaemons::new(store.clone(), Arc::clone(&units))));
         }
-        let release = graph.release(&shape.version).map(Release::kubelet);
+        let release = graph.release(&shape.version).map(SimRelease::kubelet);
         if let Some(version) = kube_ovn.as_ref().map(|_| KUBELET.to_owned()).or(release) {
             service.set_version(&version);
         }
@@ -138,8 +138,8 @@ impl Sim {
     }
 
     /// Serves the cluster on loopback and writes `kubeconfig` and `audit.jsonl` to `dir`.
-    pub async fn serve(&self, dir: &Path, port: u16) -> io::Result<Server> {
-        let mut server = Server::start(self.service(), dir, port).await?;
+    pub async fn serve(&self, dir: &Path, port: u16) -> io::Result<SimServer> {
+        let mut server = SimServer::start(self.service(), dir, port).await?;
         if let Some(openstack) = &self.openstack {
             server.introduce(&openstack.account())?;
         }
@@ -191,7 +191,7 @@ impl Sim {
     }
 
     /// The faults of the API server, to add to or to end.
-    pub fn faults(&self) -> &Faults {
+    pub fn faults(&self) -> &FaultInjector {
         self.service.faults()
     }
 
@@ -263,7 +263,7 @@ impl Drop for Sim {
 }
 
 /// What the update service sends for a channel and an architecture.
-fn document(graph: &Mutex<UpdateGraph>, channel: &str, architecture: &str) -> Value {
+fn document(graph: &Mutex<SimGraph>, channel: &str, architecture: &str) -> Value {
     let graph = graph.lock().unwrap_or_else(PoisonError::into_inner).clone();
     graph.for_payload(architecture == "multi").document(channel)
 }
@@ -280,9 +280,9 @@ fn has_upstream(store: &Store) -> bool {
     store.get(&CLUSTERVERSIONS, None, "version").is_some_and(|v| !text(&v, "/spec/upstream").is_empty())
 }
 
-fn monitoring(store: &Store, shape: &ClusterShape, graph: &Arc<Mutex<UpdateGraph>>) -> Monitoring {
+fn monitoring(store: &Store, shape: &ClusterShape, graph: &Arc<Mutex<SimGraph>>) -> Monitoring {
     let (store, extra, graph) = (store.clone(), shape.alerts.clone(), Arc::clone(graph));
-    let alerts = move || standing(&store, &extra);
+    let alerts = move || active(&store, &extra);
     Monitoring::new(alerts, move |risk| graph.lock().unwrap_or_else(PoisonError::into_inner).applies(risk))
 }
 

@@ -13,8 +13,8 @@ use windlass_engine::journal::{DiskJournal, Journal, JournalOptions, JournalRead
 use windlass_engine::{
     ActivityError, AttemptHook, AttemptInfo, Before, Event, Json, NewEvent, OpenRun, ParkReason, Record, Registry,
 };
-use windlass_sim::faults::{ApiFault, Effect, FaultScript, Faults, Match, When};
-use windlass_sim::shape::{Credentials, CredentialsMode};
+use windlass_sim::faults::{ApiFault, FaultEffect, FaultInjector, FaultScript, FaultTrigger, Match};
+use windlass_sim::shape::{CcoMode, CredentialsShape};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Stage, on_paused_time};
 
@@ -41,14 +41,14 @@ impl AttemptHook for TellAt {
 }
 
 /// Loses the reply to the request for an update, and the API with it, for good.
-struct GoneAtRequest(Faults);
+struct GoneAtRequest(FaultInjector);
 
 impl AttemptHook for GoneAtRequest {
     fn after(&self, info: &AttemptInfo, result: Result<Json, ActivityError>) -> Result<Json, ActivityError> {
         if info.activity != "request-update" {
             return result;
         }
-        let gone = ApiFault { on: Match::default(), when: When::default(), effect: Effect::Outage };
+        let gone = ApiFault { on: Match::default(), when: FaultTrigger::default(), effect: FaultEffect::Outage };
         self.0.add(FaultScript { api: vec![gone] });
         Err(ActivityError::unknown("connection-lost", "the connection broke before an answer came"))
     }
@@ -190,7 +190,7 @@ async fn drill(dir: &Path) -> anyhow::Result<()> {
 }
 
 async fn credentials(dir: &Path) -> anyhow::Result<()> {
-    let credentials = Credentials { mode: CredentialsMode::Manual, root_secret: false, ..Credentials::default() };
+    let credentials = CredentialsShape { mode: CcoMode::Manual, root_secret: false, ..CredentialsShape::default() };
     let take = Take::new(dir, "eus-update", ClusterShape { credentials, ..ClusterShape::default() });
     let mut input = input();
     input["terms"] = json!({"credentials": {}});

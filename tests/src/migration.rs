@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use windlass_engine::control::Action;
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::kuryr::KuryrShape;
-use windlass_sim::shape::{NetworkPlugin, Platform};
+use windlass_sim::shape::{CniPlugin, Platform};
 use windlass_sim::store::resources::{
     DAEMONSETS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, NAMESPACES, NETWORKS_CONFIG, NETWORKS_OPERATOR, PODS,
 };
@@ -29,7 +29,7 @@ pub const OPERATOR: &str = "/apis/operator.openshift.io/v1/networks/cluster";
 /// # Panics
 /// Never: the shape is a good one.
 pub fn to_ovn() -> Proof {
-    let shape = ClusterShape { network: NetworkPlugin::Sdn, egress: true, ..ClusterShape::default() };
+    let shape = ClusterShape { network: CniPlugin::Sdn, egress: true, ..ClusterShape::default() };
     Proof {
         workflow: "sdn-to-ovn",
         input: json!({"settings": {"mtu": 8800}, "features": {"multicast": false}}),
@@ -78,9 +78,9 @@ pub fn live(mut proof: Proof) -> Proof {
     proof.approvals = ["etcd-backup", "start-live-migration"].map(str::to_owned).to_vec();
     proof.around.after = if proof.workflow == "sdn-to-ovn" {
         proof.input["settings"] = json!({"geneve_port": 6082});
-        |stage| async { runs_on(&stage.sim, NetworkPlugin::Ovn) }.boxed_local()
+        |stage| async { runs_on(&stage.sim, CniPlugin::Ovn) }.boxed_local()
     } else {
-        |stage| async { runs_on(&stage.sim, NetworkPlugin::Sdn) }.boxed_local()
+        |stage| async { runs_on(&stage.sim, CniPlugin::Sdn) }.boxed_local()
     };
     proof
 }
@@ -129,7 +129,7 @@ pub fn migrated(stage: &Stage) {
 /// # Panics
 /// If it is not.
 pub fn migrated_to_ovn(sim: &Sim) {
-    runs_on(sim, NetworkPlugin::Ovn);
+    runs_on(sim, CniPlugin::Ovn);
     let operator = sim.store().get(&NETWORKS_OPERATOR, None, "cluster").expect("it is there");
     assert_eq!(operator["spec"]["defaultNetwork"]["ovnKubernetesConfig"]["mtu"], 8800);
 }
@@ -139,15 +139,15 @@ pub fn migrated_to_ovn(sim: &Sim) {
 /// # Panics
 /// If it is not.
 pub fn migrated_to_sdn(sim: &Sim) {
-    runs_on(sim, NetworkPlugin::Sdn);
+    runs_on(sim, CniPlugin::Sdn);
 }
 
 /// The cluster has come to one plugin with two reboots of each node, and nothing is left of the other or of the migration.
-fn runs_on(sim: &Sim, plugin: NetworkPlugin) {
+fn runs_on(sim: &Sim, plugin: CniPlugin) {
     let sdn = ("OpenShiftSDN", "openshiftSDNConfig", "openshift-sdn", "sdn");
     let ovn = ("OVNKubernetes", "ovnKubernetesConfig", "openshift-ovn-kubernetes", "ovnkube-node");
     let ((name, _, namespace, daemons), (_, old_settings, old_namespace, _)) =
-        if plugin == NetworkPlugin::Sdn { (sdn, ovn) } else { (ovn, sdn) };
+        if plugin == CniPlugin::Sdn { (sdn, ovn) } else { (ovn, sdn) };
     let store = sim.store();
     each_rebooted(sim, 2, "migrated");
     let config = store.get(&NETWORKS_CONFIG, None, "cluster").expect("it is there");

@@ -12,7 +12,7 @@ use futures::future::LocalBoxFuture;
 use serde_json::Value;
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before};
-use windlass_sim::faults::{ApiFault, Effect, Match, When};
+use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::{ClusterShape, Scenario};
 
 use crate::stage::{Ending, Stage};
@@ -195,14 +195,14 @@ async fn reject_open_gates(stage: &Stage) {
 /// The reply to each write is lost: before the effect, after it, and as a 504 on either side.
 pub fn lose_every_reply(proof: &Proof) {
     let calm = proof.calm();
-    let gateway_timeout = |applied| Effect::Status { code: 504, retry_after_seconds: None, applied };
-    let kinds = [Effect::ResetBefore, Effect::ResetAfter, gateway_timeout(false), gateway_timeout(true)];
+    let gateway_timeout = |applied| FaultEffect::Status { code: 504, retry_after_seconds: None, applied };
+    let kinds = [FaultEffect::ResetBefore, FaultEffect::ResetAfter, gateway_timeout(false), gateway_timeout(true)];
     for nth in 1..=calm.writes as u64 {
         for effect in &kinds {
             on_paused_time(async {
                 let what = format!("write {nth} of {} meets {effect:?}", calm.writes);
                 let writes = Match { verbs: writing(), ..Match::default() };
-                let once = When { nth: Some(nth), times: Some(1), ..When::default() };
+                let once = FaultTrigger { nth: Some(nth), times: Some(1), ..FaultTrigger::default() };
                 let stage = proof.stage(vec![ApiFault { on: writes, when: once, effect: effect.clone() }]);
                 proof.begin(&stage, None, None).await;
                 proof.finish(&stage, &calm, &what).await;

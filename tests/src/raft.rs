@@ -11,8 +11,8 @@ use anyhow::{Context as _, Result, bail, ensure};
 use tempfile::TempDir;
 use windlass_activities::ovn::{Membership, RaftStatus};
 use windlass_sim::containers::Output;
-use windlass_sim::kube_ovn::real::{self, RealRaft, Settings};
-use windlass_sim::kube_ovn::{Backend, Database, Health, Member};
+use windlass_sim::kube_ovn::real::{self, RealRaft, RealSettings};
+use windlass_sim::kube_ovn::{Backend, Health, Member, OvnDb};
 
 pub use cases::{CASES, Case};
 
@@ -28,7 +28,7 @@ const GLANCE: Duration = Duration::from_millis(50);
 ///
 /// # Panics
 /// If there are none and `WINDLASS_REAL_RAFT` is set.
-pub fn real_raft(settings: Settings) -> Option<Arc<RealRaft>> {
+pub fn real_raft(settings: RealSettings) -> Option<Arc<RealRaft>> {
     if let Some(words) = real::missing() {
         assert!(std::env::var_os(MUST).is_none(), "{words}");
         eprintln!("skipped, there is no real raft: {words}");
@@ -62,7 +62,7 @@ impl Pods {
         self.addresses.iter().position(same).map(|at| at + 1)
     }
 
-    fn raft_address(&self, node: usize, database: Database) -> String {
+    fn raft_address(&self, node: usize, database: OvnDb) -> String {
         format!("tcp:[{}]:{}", self.address(node), database.raft_port())
     }
 
@@ -97,7 +97,7 @@ impl Pods {
         self.ready(&[1]).await?;
         self.start_version(version, &[2, 3], &[1, 2, 3]);
         self.ready(&[2, 3]).await?;
-        for database in Database::BOTH {
+        for database in OvnDb::BOTH {
             self.members(database, &[1, 2, 3]).await?;
         }
         Ok(())
@@ -145,12 +145,12 @@ impl Pods {
     ///
     /// # Errors
     /// If that does not come about.
-    pub async fn members(&self, database: Database, nodes: &[usize]) -> Result<usize> {
+    pub async fn members(&self, database: OvnDb, nodes: &[usize]) -> Result<usize> {
         self.members_as(database, nodes, nodes).await
     }
 
     /// As [`members`](Self::members), said by `asked` alone.
-    async fn members_as(&self, database: Database, asked: &[usize], nodes: &[usize]) -> Result<usize> {
+    async fn members_as(&self, database: OvnDb, asked: &[usize], nodes: &[usize]) -> Result<usize> {
         until(&format!("{nodes:?} to be the members of {}", database.schema()), async || {
             let mut leaders = Vec::new();
             for node in asked {
@@ -170,7 +170,7 @@ impl Pods {
     }
 
     /// Whom a pod's server takes for the leader.
-    async fn leader(&self, node: usize, database: Database) -> Result<usize> {
+    async fn leader(&self, node: usize, database: OvnDb) -> Result<usize> {
         let status = self.status(node, database).await?;
         self.leader_of(node, &status).with_context(|| format!("{node} knows no leader"))
     }
@@ -181,7 +181,7 @@ impl Pods {
     }
 
     /// Kills one server of a pod.
-    pub fn crash(&self, node: usize, database: Database) {
+    pub fn crash(&self, node: usize, database: OvnDb) {
         self.backend.crash(&pod(node), database);
     }
 
@@ -195,7 +195,7 @@ impl Pods {
     }
 
     /// Whether a node has a file of this database.
-    fn has_file(&self, node: usize, database: Database) -> bool {
+    fn has_file(&self, node: usize, database: OvnDb) -> bool {
         self.home.path().join(node.to_string()).join("ovn").join(format!("{}.db", database.stem())).exists()
     }
 
@@ -232,7 +232,7 @@ impl Pods {
         self.backend.exec(&pod(node), words).await.with_context(|| format!("nothing runs in {}", pod(node)))
     }
 
-    async fn appctl(&self, node: usize, database: Database, words: &[&str]) -> Result<Output> {
+    async fn appctl(&self, node: usize, database: OvnDb, words: &[&str]) -> Result<Output> {
         let control = format!("/var/run/ovn/{}.ctl", database.stem());
         let mut all = vec!["ovn-appctl", "-t", &control, words[0], database.schema()];
         all.extend(&words[1..]);
@@ -243,7 +243,7 @@ impl Pods {
     ///
     /// # Errors
     /// If it does not tell one.
-    pub async fn status(&self, node: usize, database: Database) -> Result<RaftStatus> {
+    pub async fn status(&self, node: usize, database: OvnDb) -> Result<RaftStatus> {
         let output = self.appctl(node, database, &["cluster/status"]).await?;
         ensure!(output.code == 0, "{node}: {}", said(&output));
         Ok(RaftStatus::parse(std::str::from_utf8(&output.stdout)?)?)
@@ -253,7 +253,7 @@ impl Pods {
     ///
     /// # Errors
     /// If nothing runs there.
-    pub async fn kick(&self, node: usize, database: Database, server: &str) -> Result<String> {
+    pub async fn kick(&self, node: usize, database: OvnDb, server: &str) -> Result<String> {
         Ok(said(&self.appctl(node, database, &["cluster/kick", server]).await?))
     }
 
@@ -261,7 +261,7 @@ impl Pods {
     ///
     /// # Errors
     /// If nothing runs in one of them.
-    pub async fn view(&self, database: Database, nodes: &[usize]) -> Result<String> {
+    pub async fn view(&self, database: OvnDb, nodes: &[usize]) -> Result<String> {
         let mut view = Vec::new();
         for node in nodes {
             let output = self.appctl(*node, database, &["cluster/status"]).await?;
@@ -282,7 +282,7 @@ impl Pods {
     }
 
     /// Waits until the three say this of themselves, and returns it.
-    async fn settled(&self, database: Database, wanted: &str) -> Result<String> {
+    async fn settled(&self, database: OvnDb, wanted: &str) -> Result<String> {
         self.await_view(database, &[1, 2, 3], wanted).await?;
         Ok(wanted.to_owned())
     }
@@ -291,7 +291,7 @@ impl Pods {
     ///
     /// # Errors
     /// If it never is.
-    pub async fn await_view(&self, database: Database, nodes: &[usize], wanted: &str) -> Result<()> {
+    pub async fn await_view(&self, database: OvnDb, nodes: &[usize], wanted: &str) -> Result<()> {
         until(&format!("{wanted:?}"), async || {
             let view = self.view(database, nodes).await?;
             ensure!(view == wanted, "{view}");

@@ -16,8 +16,8 @@ use windlass_engine::control::Action;
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{AttemptHook, OpenCommand};
 use windlass_sim::ClusterShape;
-use windlass_sim::kube_ovn::real::{RealRaft, Settings};
-use windlass_sim::kube_ovn::{Database, Health, KubeOvn, KubeOvnShape};
+use windlass_sim::kube_ovn::real::{RealRaft, RealSettings};
+use windlass_sim::kube_ovn::{Health, KubeOvn, KubeOvnShape, OvnDb};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::NODES;
 
@@ -77,9 +77,9 @@ pub struct Real {
     pub node: String,
     leaving: Leaving,
     /// The ids of the servers that leave.
-    ids: BTreeMap<Database, String>,
+    ids: BTreeMap<OvnDb, String>,
     /// What was written and acknowledged, and by which database.
-    written: Mutex<BTreeSet<(Database, String)>>,
+    written: Mutex<BTreeSet<(OvnDb, String)>>,
     _raft: Arc<RealRaft>,
 }
 
@@ -89,7 +89,7 @@ impl Real {
     /// # Errors
     /// If it does not become whole.
     pub async fn start(leaving: Leaving) -> Result<Option<Self>> {
-        Self::start_with(leaving, Settings::default().restart_dead).await
+        Self::start_with(leaving, RealSettings::default().restart_dead).await
     }
 
     /// As [`Real::start`], with kubelets that leave a server alone for so long after its end.
@@ -102,7 +102,8 @@ impl Real {
 
     /// As [`Real::start_with`], with Kube-OVN installed this way.
     pub async fn start_on(installed: KubeOvnShape, leaving: Leaving, restart_dead: Duration) -> Result<Option<Self>> {
-        let settings = Settings { restart_unready: FOR_GOOD, command_limit: COMMAND_LIMIT, restart_dead, ..Settings::default() };
+        let settings =
+            RealSettings { restart_unready: FOR_GOOD, command_limit: COMMAND_LIMIT, restart_dead, ..RealSettings::default() };
         let Some(raft) = real_raft(settings) else { return Ok(None) };
         let kube_ovn = KubeOvnShape { address_base: raft.address(1), ..installed };
         let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
@@ -111,7 +112,7 @@ impl Real {
         let (node, ids, written) = (String::new(), BTreeMap::new(), Mutex::default());
         let mut real = Self { stage, node, leaving, ids, written, _raft: raft };
         real.whole().await?;
-        for database in Database::BOTH {
+        for database in OvnDb::BOTH {
             ensure!(real.write("control-plane-1", database, "before").await, "nothing can be written");
         }
         real.node = real.choose().await?;
@@ -135,25 +136,25 @@ impl Real {
 
     /// The node of the member that leaves; leaders are moved to where they are wanted.
     async fn choose(&self) -> Result<String> {
-        for database in Database::BOTH {
+        for database in OvnDb::BOTH {
             ensure!(self.leads("control-plane-0", database).await?, "the first does not lead {database:?}");
         }
         Ok(match self.leaving {
             Leaving::Follower | Leaving::DeadFollower => "control-plane-2".to_owned(),
             Leaving::LeaderOfBoth | Leaving::DeadLeader | Leaving::Hanging => "control-plane-0".to_owned(),
-            Leaving::NorthboundLeader => self.hand_over("control-plane-0", Database::Northbound).await?,
+            Leaving::NorthboundLeader => self.hand_over("control-plane-0", OvnDb::Northbound).await?,
         })
     }
 
     /// Has another member than the one that leads lead a database, and returns which.
-    async fn hand_over(&self, from: &str, database: Database) -> Result<String> {
+    async fn hand_over(&self, from: &str, database: OvnDb) -> Result<String> {
         let words = ["ovn-appctl", "-t", database.control(), "cluster/failure-test", "transfer-leadership"];
         self.kube_ovn().exec(from, &words).await.context("it runs")?;
         self.led_by(&["control-plane-1", "control-plane-2"], database).await
     }
 
     /// Waits until one of these leads a database, and returns which.
-    async fn led_by(&self, nodes: &[&str], database: Database) -> Result<String> {
+    async fn led_by(&self, nodes: &[&str], database: OvnDb) -> Result<String> {
         until("another to lead", async || {
             let mut leaders = Vec::new();
             for node in nodes {
@@ -176,7 +177,7 @@ impl Real {
         }
         let others = self.others();
         let others: Vec<&str> = others.iter().map(String::as_str).collect();
-        for database in Database::BOTH {
+        for database in OvnDb::BOTH {
             self.led_by(&others, database).await?;
         }
         if !self.leaving.is_dead() {
@@ -220,7 +221,7 @@ impl Real {
     ///
     /// # Errors
     /// If it says nothing.
-    pub async fn status(&self, node: &str, database: Database) -> Result<RaftStatus> {
+    pub async fn status(&self, node: &str, database: OvnDb) -> Result<RaftStatus> {
         let text = self.kube_ovn().status(node, database).await.with_context(|| format!("{node} does not answer"))?;
         Ok(RaftStatus::parse(&text)?)
     }
@@ -229,14 +230,14 @@ impl Real {
     ///
     /// # Errors
     /// If it says nothing.
-    pub async fn leads(&self, node: &str, database: Database) -> Result<bool> {
+    pub async fn leads(&self, node: &str, database: OvnDb) -> Result<bool> {
         Ok(self.status(node, database).await?.leader == Who::Oneself)
     }
 
     /// The ids of the leaving node's servers.
-    async fn told_ids(&self) -> Result<BTreeMap<Database, String>> {
+    async fn told_ids(&self) -> Result<BTreeMap<OvnDb, String>> {
         let mut ids = BTreeMap::new();
-        for database in Database::BOTH {
+        for database in OvnDb::BOTH {
             ids.insert(database, self.status(&self.node, database).await?.server.to_string());
         }
         Ok(ids)
@@ -302,7 +303,7 @@ impl Real {
         let before = self.written().len();
         let write_on = async {
             for number in 0.. {
-                let (node, database) = (&nodes[number % nodes.len()], Database::BOTH[(number / 2) % 2]);
+                let (node, database) = (&nodes[number % nodes.len()], OvnDb::BOTH[(number / 2) % 2]);
                 self.write(node, database, &format!("during-{number}")).await;
                 tokio::time::sleep(Duration::from_millis(300)).await;
             }
@@ -314,12 +315,12 @@ impl Real {
         (done, self.written().len() - before)
     }
 
-    fn written(&self) -> BTreeSet<(Database, String)> {
+    fn written(&self) -> BTreeSet<(OvnDb, String)> {
         self.written.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Writes a name by way of a node; says whether that was acknowledged, and remembers it then.
-    pub async fn write(&self, node: &str, database: Database, name: &str) -> bool {
+    pub async fn write(&self, node: &str, database: OvnDb, name: &str) -> bool {
         let done = write(self.kube_ovn(), node, database, name).await;
         if done {
             self.written.lock().unwrap_or_else(PoisonError::into_inner).insert((database, name.to_owned()));
@@ -348,7 +349,7 @@ impl Real {
         ensure!(accepted.len() == 2 && accepted.values().all(|times| *times == 1), "{accepted:?}");
         let nodes = kube_ovn.central_nodes();
         ensure!(nodes.len() == 3 && nodes.contains(JOINING), "{nodes:?}");
-        for (node, database) in nodes.iter().flat_map(|node| Database::BOTH.map(|database| (node, database))) {
+        for (node, database) in nodes.iter().flat_map(|node| OvnDb::BOTH.map(|database| (node, database))) {
             let status = self.status(node, database).await?;
             let old = &self.ids[&database][..4];
             ensure!(status.servers.iter().all(|server| server.id != old), "{node} lists the old server: {status:?}");
@@ -356,7 +357,7 @@ impl Real {
             ensure!(self.write(node, database, &name).await, "{node} takes nothing into {database:?} after the run");
         }
         until("all that was written to be everywhere", async || {
-            for (node, database) in nodes.iter().flat_map(|node| Database::BOTH.map(|database| (node, database))) {
+            for (node, database) in nodes.iter().flat_map(|node| OvnDb::BOTH.map(|database| (node, database))) {
                 let rows = rows(kube_ovn, node, database).await?;
                 for (_, name) in self.written().iter().filter(|(of, _)| *of == database) {
                     ensure!(rows.contains(&format!("{name} ")), "{node} lacks {name} of {database:?}: {rows}");

@@ -8,9 +8,9 @@ use std::time::Duration;
 use tokio::process::{Child, Command};
 use windlass_engine::journal::{JournalReader, verify};
 use windlass_engine::{Event, Record};
-use windlass_sim::check::{Baseline, requested_targets};
+use windlass_sim::check::{ClusterBaseline, requested_targets};
 use windlass_sim::store::resources::CLUSTERVERSIONS;
-use windlass_sim::{AuditRecord, ClusterShape, Scenario, Server, Sim, SimClock};
+use windlass_sim::{AuditRecord, ClusterShape, Scenario, Sim, SimClock, SimServer};
 
 use crate::windlass;
 
@@ -19,7 +19,7 @@ pub const LONGEST: Duration = Duration::from_secs(300);
 
 /// Serves a cluster on loopback. Returns once its version operator has looked at the address of the update service that it was told by
 /// that: until then preflight lets nothing begin.
-pub async fn serve(sim: &Sim, dir: &Path) -> Server {
+pub async fn serve(sim: &Sim, dir: &Path) -> SimServer {
     let server = sim.serve(dir, 0).await.expect("loopback can be listened on");
     let has_looked = || {
         let version = sim.store().get(&CLUSTERVERSIONS, None, "version").expect("every cluster has one");
@@ -38,8 +38,8 @@ pub async fn serve(sim: &Sim, dir: &Path) -> Server {
 pub struct Rig {
     scratch: tempfile::TempDir,
     sim: Sim,
-    before: Baseline,
-    _server: Server,
+    before: ClusterBaseline,
+    _server: SimServer,
 }
 
 impl Rig {
@@ -50,7 +50,7 @@ impl Rig {
         let shape = ClusterShape { seed, ..ClusterShape::default() };
         let clock = SimClock::new(chrono::Utc::now(), pace);
         let sim = Sim::start(shape, Scenario::default(), clock).expect("the shape can be built");
-        let before = Baseline::of(&sim);
+        let before = ClusterBaseline::of(&sim);
         let server = serve(&sim, &scratch.path().join("sim")).await;
         Self { scratch, sim, before, _server: server }
     }
@@ -107,7 +107,7 @@ impl Rig {
         let hops: Vec<&str> = hops.iter().map(String::as_str).collect();
         let asked = audit.iter().filter(|r| r.code < 300 && r.body.to_string().contains("/spec/desiredUpdate\"")).count();
         assert_eq!(asked, 2, "{what}: each hop is asked for once");
-        let violations = [self.before.check_update(sim, &hops), self.before.check_given_back(sim)].concat();
+        let violations = [self.before.check_update(sim, &hops), self.before.check_reverted(sim)].concat();
         assert!(violations.is_empty(), "{what}: {violations:?}");
         let report = verify(&self.journal()).expect("the journal can be read");
         assert!(report.damage.is_none(), "{what}: {:?}", report.damage);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use windlass_cluster::shell::quote;
 use windlass_runner::{Failure, FailureClass, JournalView};
-use windlass_sim::{FrozenCluster, Server, SimClock};
+use windlass_sim::{FrozenCluster, SimClock, SimServer};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -107,7 +107,7 @@ async fn serve_frozen(app: &App, args: &Args, clock: SimClock) -> Outcome {
     let _claim = claim(&args.dir)?;
     let service = cluster.serve(clock);
     service.set_latency(args.latency.unwrap_or_default());
-    let server = Server::start(service, &args.dir, args.port).await;
+    let server = SimServer::start(service, &args.dir, args.port).await;
     let server = server.map_err(|e| Failure::io("serving from", &args.dir, &e))?;
     let what = format!("serving {} objects, without controllers, at https://{}", cluster.len(), server.address());
     introduce(app, &server, &what)?;
@@ -119,7 +119,7 @@ fn load(path: &Path) -> Result<FrozenCluster, Failure> {
 }
 
 /// Prints where the kubeconfig is, and what another terminal needs to work on the cluster, with a journal that has no real runs.
-fn introduce(app: &App, server: &Server, what: &str) -> Result<(), Failure> {
+fn introduce(app: &App, server: &SimServer, what: &str) -> Result<(), Failure> {
     // The other terminal may be elsewhere.
     let kubeconfig = std::path::absolute(server.kubeconfig()).map_err(|e| Failure::io("using", server.kubeconfig(), &e))?;
     let journal = kubeconfig.with_file_name("journal");

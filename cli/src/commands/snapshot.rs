@@ -9,7 +9,7 @@ use windlass_cluster::{CallError, Cluster};
 use windlass_engine::secrets::scrub_value;
 use windlass_engine::{ActivityError, Clock, FailureKind};
 use windlass_runner::{Failure, FailureClass};
-use windlass_sim::snapshot::{KINDS, Kept, Reach, Snapshot};
+use windlass_sim::snapshot::{CaptureScope, CapturedKind, KINDS, SnapshotFile};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -30,7 +30,7 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     let access = app.cluster_access();
     let cluster = app.runner.connect(&access).await?;
     let clock = access.settings.clock;
-    let mut snapshot = Snapshot::new(env!("CARGO_PKG_VERSION"), cluster.time().to_datetime());
+    let mut snapshot = SnapshotFile::new(env!("CARGO_PKG_VERSION"), cluster.time().to_datetime());
     for kept in &KINDS {
         let before = snapshot.objects.len();
         match read_with_retries(&cluster, &clock, kept).await {
@@ -56,7 +56,7 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     Ok(Exit::Done)
 }
 
-fn write(app: &App, snapshot: &Snapshot) -> Result<(), Failure> {
+fn write(app: &App, snapshot: &SnapshotFile) -> Result<(), Failure> {
     if app.ui.format == Format::Json {
         return app.ui.value(snapshot);
     }
@@ -85,7 +85,11 @@ impl From<CallError> for SnapshotReadError {
     }
 }
 
-async fn read_with_retries(cluster: &Cluster, clock: &Arc<dyn Clock>, kept: &Kept) -> Result<Vec<Value>, SnapshotReadError> {
+async fn read_with_retries(
+    cluster: &Cluster,
+    clock: &Arc<dyn Clock>,
+    kept: &CapturedKind,
+) -> Result<Vec<Value>, SnapshotReadError> {
     for look in 1..LOOKS {
         match read(cluster, kept).await.map_err(SnapshotReadError::from) {
             Err(SnapshotReadError::Failed(error)) if error.kind == FailureKind::Transient => {
@@ -98,15 +102,15 @@ async fn read_with_retries(cluster: &Cluster, clock: &Arc<dyn Clock>, kept: &Kep
     Ok(read(cluster, kept).await?)
 }
 
-async fn read(cluster: &Cluster, kept: &Kept) -> Result<Vec<Value>, CallError> {
+async fn read(cluster: &Cluster, kept: &CapturedKind) -> Result<Vec<Value>, CallError> {
     let served = Served { api_version: kept.api_version, plural: kept.plural };
     let mut objects = Vec::new();
     let mut take = |object: Value| objects.extend(kept.trim(&named(object, kept)));
     match kept.scope {
-        Reach::All => cluster.each_object(served, None, take).await?,
-        Reach::Without(label) => cluster.each_object(served, Some(&format!("!{label}")), take).await?,
-        Reach::Named(names) | Reach::MetadataOf(names) => {
-            let only_metadata = matches!(kept.scope, Reach::MetadataOf(_));
+        CaptureScope::All => cluster.each_object(served, None, take).await?,
+        CaptureScope::Without(label) => cluster.each_object(served, Some(&format!("!{label}")), take).await?,
+        CaptureScope::Named(names) | CaptureScope::MetadataOf(names) => {
+            let only_metadata = matches!(kept.scope, CaptureScope::MetadataOf(_));
             for name in names {
                 if let Some(object) = cluster.one_object(served, *name, only_metadata).await? {
                     take(object);
@@ -121,13 +125,13 @@ async fn read(cluster: &Cluster, kept: &Kept) -> Result<Vec<Value>, CallError> {
 }
 
 /// The entries of a list lack their kind, and metadata comes under another.
-fn named(mut object: Value, kept: &Kept) -> Value {
+fn named(mut object: Value, kept: &CapturedKind) -> Value {
     object["apiVersion"] = kept.api_version.into();
     object["kind"] = kept.kind.into();
     object
 }
 
-fn unreadable(kept: &Kept, error: SnapshotReadError) -> Failure {
+fn unreadable(kept: &CapturedKind, error: SnapshotReadError) -> Failure {
     match error {
         SnapshotReadError::Forbidden(permission) => Failure::new(
             FailureClass::Failed,

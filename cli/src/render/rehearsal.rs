@@ -9,9 +9,9 @@ use windlass_cluster::shell::quote;
 use windlass_engine::RunEnd;
 use windlass_engine::view::{RunStatus, RunView, StepKind, StepState};
 use windlass_sim::Sim;
-use windlass_sim::check::{Baseline, CloudBaseline, Violation, requested_targets};
+use windlass_sim::check::{CloudBaseline, ClusterBaseline, Violation, requested_targets};
 use windlass_sim::openstack::OpenStack;
-use windlass_sim::shape::NetworkPlugin;
+use windlass_sim::shape::CniPlugin;
 use windlass_workflows::{KURYR_TO_OVN, OVN_TO_SDN, Plan, SDN_TO_OVN};
 
 use crate::output::format::{self, PushLine as _};
@@ -54,14 +54,14 @@ struct RehearsedStep {
 
 /// The simulated world as it was before the run.
 pub(crate) struct RehearsalBaseline {
-    cluster: Baseline,
+    cluster: ClusterBaseline,
     cloud: Option<CloudBaseline>,
 }
 
 impl RehearsalBaseline {
     /// Remembers it as it is now.
     pub(crate) fn of(sim: &Sim) -> Self {
-        Self { cluster: Baseline::of(sim), cloud: sim.openstack().map(CloudBaseline::of) }
+        Self { cluster: ClusterBaseline::of(sim), cloud: sim.openstack().map(CloudBaseline::of) }
     }
 
     /// What was touched in the cloud although it is somebody else's, and what of Kuryr's is left.
@@ -243,7 +243,7 @@ impl Rehearsal {
 }
 
 /// What an update has broken.
-fn of_update(view: &RunView, state: RunStatus, sim: &Sim, baseline: &Baseline) -> Vec<String> {
+fn of_update(view: &RunView, state: RunStatus, sim: &Sim, baseline: &ClusterBaseline) -> Vec<String> {
     let through = versions_visited(view);
     let hops: Vec<&str> = through.iter().map(String::as_str).collect();
     let violations = match state {
@@ -260,10 +260,10 @@ fn describe(violations: &[Violation]) -> Vec<String> {
 }
 
 /// The plugin that a migration of the network leads to; none for other workflows.
-fn destination(workflow: &str) -> Option<NetworkPlugin> {
+fn destination(workflow: &str) -> Option<CniPlugin> {
     match workflow {
-        KURYR_TO_OVN | SDN_TO_OVN => Some(NetworkPlugin::Ovn),
-        OVN_TO_SDN => Some(NetworkPlugin::Sdn),
+        KURYR_TO_OVN | SDN_TO_OVN => Some(CniPlugin::Ovn),
+        OVN_TO_SDN => Some(CniPlugin::Sdn),
         _ => None,
     }
 }

@@ -1,6 +1,6 @@
 //! How a client wants its reply.
 
-use super::query::Query;
+use super::query::QueryParams;
 use crate::store::ApiError;
 
 /// The rendering that a client prefers among those that there are.
@@ -26,7 +26,7 @@ pub(super) enum RowObject {
 }
 
 impl Accept {
-    pub(super) fn parse(header: &str, query: &Query) -> Result<Self, ApiError> {
+    pub(super) fn parse(header: &str, query: &QueryParams) -> Result<Self, ApiError> {
         if header.trim().is_empty() {
             return Ok(Self::Object);
         }
@@ -36,7 +36,7 @@ impl Accept {
             .ok_or_else(|| ApiError::new(406, "NotAcceptable", "only the following media types are accepted: application/json"))
     }
 
-    fn of_media(media: &str, query: &Query) -> Option<Self> {
+    fn of_media(media: &str, query: &QueryParams) -> Option<Self> {
         let mut parts = media.split(';').map(str::trim);
         if !matches!(parts.next()?, "application/json" | "application/*" | "*/*") {
             return None;
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     fn check(header: &str, query: &str, expect: Option<Accept>) {
-        assert_eq!(Accept::parse(header, &Query::parse(Some(query))).ok(), expect, "{header}");
+        assert_eq!(Accept::parse(header, &QueryParams::parse(Some(query))).ok(), expect, "{header}");
     }
 
     #[test]

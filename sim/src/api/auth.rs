@@ -10,19 +10,19 @@ use crate::store::ApiError;
 
 /// Who may talk to the server: everybody in memory, holders of the token over HTTP.
 #[derive(Debug, Default)]
-pub(crate) struct Auth(Mutex<Option<Token>>);
+pub(crate) struct Authenticator(Mutex<Option<AcceptedToken>>);
 
 #[derive(Debug)]
-struct Token {
+struct AcceptedToken {
     current: String,
     /// Where a new login is written.
     file: PathBuf,
 }
 
-impl Auth {
+impl Authenticator {
     /// Asks for this token from now on; a new one in `file` takes its place.
     pub(crate) fn require(&self, token: String, file: PathBuf) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Token { current: token, file });
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(AcceptedToken { current: token, file });
     }
 
     /// Refuses a request without a valid token. When the login has `expired`, only a token that was written since is valid.

@@ -9,9 +9,9 @@ use futures::stream::{BoxStream, Stream};
 use http_body::{Body, Frame, SizeHint};
 
 /// The body of a reply.
-pub struct SimBody(Kind);
+pub struct SimBody(BodyKind);
 
-enum Kind {
+enum BodyKind {
     Whole(Option<Bytes>),
     Stream(BoxStream<'static, io::Result<Bytes>>),
 }
@@ -19,12 +19,12 @@ enum Kind {
 impl SimBody {
     /// A body that is complete.
     pub fn whole(bytes: impl Into<Bytes>) -> Self {
-        Self(Kind::Whole(Some(bytes.into()).filter(|b| !b.is_empty())))
+        Self(BodyKind::Whole(Some(bytes.into()).filter(|b| !b.is_empty())))
     }
 
     /// A body that goes on; an error in it breaks the connection.
     pub fn stream(stream: impl Stream<Item = io::Result<Bytes>> + Send + 'static) -> Self {
-        Self(Kind::Stream(Box::pin(stream)))
+        Self(BodyKind::Stream(Box::pin(stream)))
     }
 }
 
@@ -34,19 +34,19 @@ impl Body for SimBody {
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
         match &mut self.0 {
-            Kind::Whole(bytes) => Poll::Ready(bytes.take().map(|b| Ok(Frame::data(b)))),
-            Kind::Stream(stream) => stream.as_mut().poll_next(cx).map_ok(Frame::data),
+            BodyKind::Whole(bytes) => Poll::Ready(bytes.take().map(|b| Ok(Frame::data(b)))),
+            BodyKind::Stream(stream) => stream.as_mut().poll_next(cx).map_ok(Frame::data),
         }
     }
 
     fn size_hint(&self) -> SizeHint {
         match &self.0 {
-            Kind::Whole(bytes) => SizeHint::with_exact(bytes.as_ref().map_or(0, |b| b.len() as u64)),
-            Kind::Stream(_) => SizeHint::default(),
+            BodyKind::Whole(bytes) => SizeHint::with_exact(bytes.as_ref().map_or(0, |b| b.len() as u64)),
+            BodyKind::Stream(_) => SizeHint::default(),
         }
     }
 
     fn is_end_stream(&self) -> bool {
-        matches!(self.0, Kind::Whole(None))
+        matches!(self.0, BodyKind::Whole(None))
     }
 }

@@ -4,10 +4,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
 
-use crate::store::{Resource, resources};
+use crate::store::{ResourceType, resources};
 
 /// Fills in what the author left to the server.
-pub(super) fn fill(r: &Resource, object: &mut Value) {
+pub(super) fn fill(r: &ResourceType, object: &mut Value) {
     if *r == resources::SECRETS {
         fill_secret(object);
     }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::reply::{self, Reply};
 use super::request::subresources;
-use crate::store::{Resource, resources};
+use crate::store::{ResourceType, resources};
 
 /// Groups that only answer reviews and keep no objects: group, version, resource, kind.
 pub(super) const REVIEWS: &[(&str, &str, &str, &str)] = &[
@@ -43,7 +43,7 @@ pub(super) fn groups() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
 }
 
 /// The stored resources of a group's version.
-pub(super) fn of_group(group: &str, version: &str) -> impl Iterator<Item = &'static Resource> {
+pub(super) fn of_group(group: &str, version: &str) -> impl Iterator<Item = &'static ResourceType> {
     resources::ALL.iter().copied().filter(move |r| r.group == group && r.version == version)
 }
 
@@ -63,7 +63,7 @@ fn api_group(group: &str) -> Value {
 }
 
 /// The kind that a subresource takes and answers: group, version, kind.
-fn part_kind(r: &Resource, part: &str) -> (&'static str, &'static str, &'static str) {
+fn part_kind(r: &ResourceType, part: &str) -> (&'static str, &'static str, &'static str) {
     match part {
         "scale" => ("autoscaling", "v1", "Scale"),
         "eviction" => ("policy", "v1", "Eviction"),
@@ -164,8 +164,8 @@ fn discovery_version(group: &str, version: &str) -> Value {
 }
 
 /// `kubectl get all` shows these.
-fn categories(r: &Resource) -> &'static [&'static str] {
-    const ALL: &[Resource] = &[
+fn categories(r: &ResourceType) -> &'static [&'static str] {
+    const ALL: &[ResourceType] = &[
         resources::PODS,
         resources::SERVICES,
         resources::DAEMONSETS,

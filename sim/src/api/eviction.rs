@@ -9,13 +9,13 @@ use super::request::ApiRequest;
 use super::selector::Selector;
 use super::write::removal;
 use crate::controllers::budgets::SYNC_FAILED;
-use crate::store::{ApiError, Cause, Resource, Store, resources};
+use crate::store::{ApiError, ResourceType, StatusCause, Store, resources};
 use crate::world::json::condition;
 use crate::world::virtual_machines::refuse_eviction;
 
 /// What a disruption budget allows now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Budget {
+pub struct BudgetAllowance {
     /// Pods that there should be.
     pub expected: i64,
     /// Pods that are ready and stay.
@@ -24,7 +24,7 @@ pub struct Budget {
     pub desired: i64,
 }
 
-impl Budget {
+impl BudgetAllowance {
     /// Pods that may be evicted now.
     pub fn allowed(self) -> i64 {
         if self.expected == 0 { 0 } else { (self.healthy - self.desired).max(0) }
@@ -39,7 +39,7 @@ impl Budget {
         let healthy = pods.iter().filter(|p| is_ready(p) && !is_terminating(p)).count();
         let expected = expected(store, ns, &pods);
         let desired = match (pdb["spec"].get("minAvailable"), pdb["spec"].get("maxUnavailable")) {
-            (_, Some(most)) => (expected - share(most, expected)).max(0),
+            (_, Some(max)) => (expected - share(max, expected)).max(0),
             (Some(least), None) => share(least, expected),
             (None, None) => 0,
         };
@@ -84,7 +84,7 @@ fn controller(object: &Value) -> Option<&Value> {
 }
 
 fn replicas(store: &Store, ns: Option<&str>, owner: &Value) -> Option<i64> {
-    let sets: &[&Resource] = &[&resources::REPLICASETS, &resources::STATEFULSETS, &resources::DEPLOYMENTS];
+    let sets: &[&ResourceType] = &[&resources::REPLICASETS, &resources::STATEFULSETS, &resources::DEPLOYMENTS];
     let r = sets.iter().find(|r| owner["kind"] == r.kind)?;
     let set = store.get(r, ns, owner["name"].as_str()?)?;
     if let Some(deployment) = controller(&set).filter(|o| o["kind"] == "Deployment") {
@@ -135,7 +135,7 @@ pub(super) fn evict(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErr
     }
     store.delete_with(&resources::PODS, ns, name, &how)?;
     if let Some(pdb) = pdb.filter(|_| !how.dry_run) {
-        let budget = Budget::of(store, &pdb)?;
+        let budget = BudgetAllowance::of(store, &pdb)?;
         let name = pdb["metadata"]["name"].as_str().unwrap_or_default();
         store.modify(&resources::PDBS, ns, name, |pdb| pdb["status"] = budget.status(pdb))?;
     }
@@ -168,9 +168,9 @@ fn check(store: &Store, pdb: &Value, pod: &Value) -> Result<(), ApiError> {
         let why = failed["message"].as_str().unwrap_or_default();
         let message =
             format!("The disruption budget {name} does not allow evicting pods currently because it failed sync: {why}");
-        return Err(refusal.because(&[Cause::new("DisruptionBudget", "", message)]));
+        return Err(refusal.because(&[StatusCause::new("DisruptionBudget", "", message)]));
     }
-    let budget = Budget::of(store, pdb)?;
+    let budget = BudgetAllowance::of(store, pdb)?;
     if !is_ready(pod) {
         // An unready pod costs nothing while the budget is met, or always when the budget says so.
         let always = pdb["spec"]["unhealthyPodEvictionPolicy"] == "AlwaysAllow";
@@ -181,7 +181,7 @@ fn check(store: &Store, pdb: &Value, pod: &Value) -> Result<(), ApiError> {
     if budget.allowed() > 0 {
         return Ok(());
     }
-    let Budget { desired, healthy, .. } = budget;
+    let BudgetAllowance { desired, healthy, .. } = budget;
     let message = format!("The disruption budget {name} needs {desired} healthy pods and has {healthy} currently");
-    Err(refusal.because(&[Cause::new("DisruptionBudget", "", message)]))
+    Err(refusal.because(&[StatusCause::new("DisruptionBudget", "", message)]))
 }

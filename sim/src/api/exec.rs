@@ -14,9 +14,9 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::Role;
 
 use super::body::SimBody;
-use super::query::Query;
+use super::query::QueryParams;
 use super::reply::Reply;
-use super::request::{Target, header_text};
+use super::request::{RequestTarget, header_text};
 use crate::containers::{Containers, Output};
 use crate::store::resources::{NODES, PODS};
 use crate::store::{ApiError, Store};
@@ -30,10 +30,10 @@ const STDERR: u8 = 2;
 const STATUS: u8 = 3;
 
 /// Bytes a message, as kubelets send them.
-pub(super) const PIECE: usize = 32 << 10;
+pub(super) const CHUNK_BYTES: usize = 32 << 10;
 
 /// A command that a client asks for.
-pub(super) struct Command {
+pub(super) struct ExecSession {
     pod: Arc<Value>,
     container: String,
     words: Vec<String>,
@@ -48,15 +48,15 @@ pub(super) fn is_upgrade(parts: &Parts) -> bool {
 
 /// The command and its arguments.
 pub(super) fn words(parts: &Parts) -> Vec<String> {
-    Query::parse(parts.uri.query()).all("command").map(str::to_owned).collect()
+    QueryParams::parse(parts.uri.query()).all("command").map(str::to_owned).collect()
 }
 
-impl Command {
+impl ExecSession {
     /// Reads what is asked for; refuses what a kubelet would.
-    pub(super) fn parse(parts: &Parts, target: &Target, store: &Store) -> Result<Self, ApiError> {
+    pub(super) fn parse(parts: &Parts, target: &RequestTarget, store: &Store) -> Result<Self, ApiError> {
         let name = target.name()?;
         let pod = store.get(&PODS, target.ns(), name).ok_or_else(|| ApiError::not_found(&PODS, name))?;
-        let query = Query::parse(parts.uri.query());
+        let query = QueryParams::parse(parts.uri.query());
         let bad = |message: &str| ApiError::new(400, "BadRequest", message);
         if !is_upgrade(parts) {
             return Err(bad("Upgrade request required"));
@@ -92,7 +92,7 @@ impl Command {
     }
 
     /// Runs it without an audience: its answer is lost.
-    pub(super) async fn run_unheard(self, containers: &dyn Containers) {
+    pub(super) async fn run_detached(self, containers: &dyn Containers) {
         containers.exec(self.pod, self.container, self.words).await;
     }
 
@@ -118,7 +118,7 @@ impl Command {
                     let output = output.unwrap_or_else(|| {
                         Output::failed(126, format!("the simulated container {} does not support this command\n", self.container))
                     });
-                    if let Err(error) = tell(&mut socket, &output).await {
+                    if let Err(error) = send_output(&mut socket, &output).await {
                         tracing::debug!(%error, "failed to send the result of a command");
                     }
                 }
@@ -129,12 +129,12 @@ impl Command {
     }
 }
 
-async fn tell<S>(socket: &mut WebSocketStream<S>, output: &Output) -> Result<(), tokio_tungstenite::tungstenite::Error>
+async fn send_output<S>(socket: &mut WebSocketStream<S>, output: &Output) -> Result<(), tokio_tungstenite::tungstenite::Error>
 where
     S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin,
 {
     for (channel, bytes) in [(STDOUT, &output.stdout), (STDERR, &output.stderr)] {
-        for piece in bytes.chunks(PIECE) {
+        for piece in bytes.chunks(CHUNK_BYTES) {
             socket.feed(message(channel, piece)).await?;
         }
     }

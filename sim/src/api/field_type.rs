@@ -3,11 +3,11 @@
 use chrono::DateTime;
 use serde_json::Value;
 
-use crate::store::Cause;
+use crate::store::StatusCause;
 
 /// What a field may hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Type {
+pub(super) enum FieldType {
     Bool,
     Count,
     Integer,
@@ -20,9 +20,9 @@ pub(super) enum Type {
     List,
 }
 
-impl Type {
+impl FieldType {
     /// What is wrong with a value of this type.
-    pub(super) fn refuse(self, field: &str, value: &Value) -> Option<Cause> {
+    pub(super) fn refuse(self, field: &str, value: &Value) -> Option<StatusCause> {
         let (good, want) = match self {
             Self::MicroTime => return value.as_str().and_then(imprecise),
             Self::Bool => (value.is_boolean(), "boolean"),
@@ -43,15 +43,15 @@ impl Type {
             Value::Object(_) => "object",
         };
         let message = format!("Invalid value: {have:?}: {field} in body must be of type {want}: {have:?}");
-        (!good).then(|| Cause::new("FieldValueTypeInvalid", field, message))
+        (!good).then(|| StatusCause::new("FieldValueTypeInvalid", field, message))
     }
 }
 
 /// What the decoder says to a time without exactly six digits after the second.
-fn imprecise(time: &str) -> Option<Cause> {
+fn imprecise(time: &str) -> Option<StatusCause> {
     const LAYOUT: &str = "2006-01-02T15:04:05.000000Z07:00";
     let rest = time.get("2006-01-02T15:04:05".len()..).unwrap_or_default();
     let digits = rest.strip_prefix('.').map_or(0, |rest| rest.bytes().take_while(u8::is_ascii_digit).count());
     let message = format!("parsing time {time:?} as {LAYOUT:?}: cannot parse {rest:?} as \".000000\"");
-    (digits != 6 || DateTime::parse_from_rfc3339(time).is_err()).then(|| Cause::new("FieldValueInvalid", "", message))
+    (digits != 6 || DateTime::parse_from_rfc3339(time).is_err()).then(|| StatusCause::new("FieldValueInvalid", "", message))
 }

@@ -4,93 +4,93 @@ use bytes::Bytes;
 use http::request::Parts;
 use serde_json::{Value, json};
 
-use super::arrival::{Arrival, HOSTS};
+use super::incoming::{HOSTS, IncomingRequest};
 use super::reply::{self, Reply};
 use super::request::Verb;
 use super::review;
 use super::service::{ApiService, ConnectionLost, scripted};
 use crate::audit::{AuditRecord, ReadKey};
 use crate::containers::Output;
-use crate::faults::{Effect, Verdict};
+use crate::faults::{FaultDecision, FaultEffect};
 use crate::store::ApiError;
 
 /// What is asked of a host.
-enum Asked {
+enum HostCall {
     Port(u16),
     Command(Vec<String>),
 }
 
 impl ApiService {
     /// Answers what is asked of a host; a command that only looks is no write.
-    pub(super) fn host(&self, parts: &Parts, body: &Bytes, mut arrival: Arrival) -> Result<Reply, ConnectionLost> {
-        let Some((address, asked)) = read(&arrival.path, body) else { return Ok(reply::error(&ApiError::no_such_path())) };
+    pub(super) fn host(&self, parts: &Parts, body: &Bytes, mut incoming: IncomingRequest) -> Result<Reply, ConnectionLost> {
+        let Some((address, asked)) = read(&incoming.path, body) else { return Ok(reply::error(&ApiError::no_such_path())) };
         if let Err(error) = self.auth().check(&parts.headers, false) {
             return Ok(reply::error(&error));
         }
         let act = match &asked {
-            Asked::Port(_) => false,
-            Asked::Command(words) => self.containers().is_some_and(|containers| containers.is_act(words)),
+            HostCall::Port(_) => false,
+            HostCall::Command(words) => self.containers().is_some_and(|containers| containers.is_act(words)),
         };
-        arrival.verb = if act { Verb::Create } else { Verb::Get };
-        let verdict = self.faults().judge(&arrival.subject());
+        incoming.verb = if act { Verb::Create } else { Verb::Get };
+        let verdict = self.faults().evaluate(&incoming.subject());
         let unheard = match &verdict.effect {
-            Some(Effect::ResetBefore) => return Err(ConnectionLost::Reset),
-            Some(Effect::Status { code, retry_after_seconds, applied: false }) => {
+            Some(FaultEffect::ResetBefore) => return Err(ConnectionLost::Reset),
+            Some(FaultEffect::Status { code, retry_after_seconds, applied: false }) => {
                 return Ok(reply::error(&scripted(*code, *retry_after_seconds)));
             }
-            Some(Effect::ResetAfter | Effect::Status { .. }) => true,
+            Some(FaultEffect::ResetAfter | FaultEffect::Status { .. }) => true,
             // The rest are troubles of the API, which has no part in this.
             Some(_) | None => false,
         };
-        let reply = self.ask_host(&address, &asked);
-        self.record_host(&arrival, body, act, reply.status().as_u16());
+        let reply = self.call_host(&address, &asked);
+        self.record_host(&incoming, body, act, reply.status().as_u16());
         if unheard { lost(&verdict) } else { Ok(reply) }
     }
 
-    fn ask_host(&self, address: &str, asked: &Asked) -> Reply {
+    fn call_host(&self, address: &str, asked: &HostCall) -> Reply {
         let away = |port| ApiError::new(504, "Timeout", format!("connect to host {address} port {port}: Connection timed out"));
         let Some(containers) = self.containers() else { return reply::error(&away(0)) };
         match asked {
-            Asked::Port(port) if containers.answers(address, *port) => reply::json(200, &json!({ "answers": true })),
-            Asked::Port(port) => reply::error(&away(*port)),
-            Asked::Command(words) => match containers.on_host(address, words) {
-                Some(output) => reply::json(200, &told(&output)),
+            HostCall::Port(port) if containers.answers(address, *port) => reply::json(200, &json!({ "answers": true })),
+            HostCall::Port(port) => reply::error(&away(*port)),
+            HostCall::Command(words) => match containers.on_host(address, words) {
+                Some(output) => reply::json(200, &output_json(&output)),
                 None => reply::error(&away(22)),
             },
         }
     }
 
-    fn record_host(&self, arrival: &Arrival, body: &Bytes, act: bool, code: u16) {
+    fn record_host(&self, incoming: &IncomingRequest, body: &Bytes, act: bool, code: u16) {
         if !act {
-            let verb = arrival.verb.to_string();
+            let verb = incoming.verb.to_string();
             return self.audit().read(ReadKey { verb, resource: HOSTS.to_owned(), unpaged: false });
         }
         let body = serde_json::from_slice(body).unwrap_or(Value::Null);
-        let (at, who) = (self.store().clock().now(), format!("{} {}", review::USER, arrival.agent));
-        self.audit().wrote(AuditRecord { at, who, verb: arrival.verb.to_string(), path: arrival.path.clone(), body, code });
+        let (at, who) = (self.store().clock().now(), format!("{} {}", review::USER, incoming.agent));
+        self.audit().wrote(AuditRecord { at, who, verb: incoming.verb.to_string(), path: incoming.path.clone(), body, code });
     }
 }
 
-fn read(path: &str, body: &Bytes) -> Option<(String, Asked)> {
+fn read(path: &str, body: &Bytes) -> Option<(String, HostCall)> {
     let (address, what) = path.strip_prefix(HOSTS)?.split_once('/')?;
     let asked = match what {
         "commands" => {
             let body: Value = serde_json::from_slice(body).ok()?;
-            Asked::Command(serde_json::from_value(body["words"].clone()).ok()?)
+            HostCall::Command(serde_json::from_value(body["words"].clone()).ok()?)
         }
-        port => Asked::Port(port.parse().ok()?),
+        port => HostCall::Port(port.parse().ok()?),
     };
     Some((address.to_owned(), asked))
 }
 
-fn told(output: &Output) -> Value {
+fn output_json(output: &Output) -> Value {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     json!({ "stdout": text(&output.stdout), "stderr": text(&output.stderr), "code": output.code })
 }
 
-fn lost(verdict: &Verdict) -> Result<Reply, ConnectionLost> {
+fn lost(verdict: &FaultDecision) -> Result<Reply, ConnectionLost> {
     match &verdict.effect {
-        Some(Effect::Status { code, retry_after_seconds, .. }) => Ok(reply::error(&scripted(*code, *retry_after_seconds))),
+        Some(FaultEffect::Status { code, retry_after_seconds, .. }) => Ok(reply::error(&scripted(*code, *retry_after_seconds))),
         Some(_) | None => Err(ConnectionLost::Reset),
     }
 }

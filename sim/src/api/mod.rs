@@ -1,7 +1,6 @@
 //! The Kubernetes API, served from the store.
 
 mod accept;
-mod arrival;
 mod auth;
 mod body;
 mod defaults;
@@ -10,6 +9,7 @@ mod eviction;
 mod exec;
 mod field_type;
 mod hosts;
+mod incoming;
 mod openapi;
 mod patch;
 mod prometheus;
@@ -31,7 +31,7 @@ mod watch;
 mod write;
 
 pub use body::SimBody;
-pub use eviction::Budget;
+pub use eviction::BudgetAllowance;
 pub(crate) use prometheus::Monitoring;
 pub use prometheus::PROMETHEUS_PATH;
 pub use request::Verb;

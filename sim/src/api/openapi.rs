@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 
 use super::discovery::{groups, of_group};
 use super::reply::{self, Reply};
-use crate::store::Resource;
+use crate::store::ResourceType;
 
 /// Answers an OpenAPI path; none when it is another path.
 pub(super) fn answer(path: &str, accept: &str) -> Option<Reply> {
@@ -63,16 +63,16 @@ fn document(group: &str, version: &str) -> Value {
     json!({ "openapi": "3.0.0", "info": info(), "paths": paths, "components": { "schemas": schemas } })
 }
 
-fn gvk(r: &Resource) -> Value {
+fn gvk(r: &ResourceType) -> Value {
     json!({ "group": r.group, "version": r.version, "kind": r.kind })
 }
 
-fn schema_name(r: &Resource) -> String {
+fn schema_name(r: &ResourceType) -> String {
     let group: Vec<&str> = if r.group.is_empty() { vec!["api", "core"] } else { r.group.split('.').rev().collect() };
     format!("io.k8s.{}.{}.{}", group.join("."), r.version, r.kind)
 }
 
-fn schema(r: &Resource) -> Value {
+fn schema(r: &ResourceType) -> Value {
     let open = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
     json!({
         "type": "object",
@@ -85,7 +85,7 @@ fn schema(r: &Resource) -> Value {
 }
 
 /// The parameters are what kubectl looks for; strategic merge is left out so that it merges by the types it was built with.
-fn patch_operation(r: &Resource) -> Value {
+fn patch_operation(r: &ResourceType) -> Value {
     let parameter = |name: &str| json!({ "name": name, "in": "query", "schema": { "type": "string", "uniqueItems": true } });
     let parameters = ["dryRun", "fieldManager", "fieldValidation", "force"].map(parameter);
     let body = json!({ "schema": { "type": "object" } });

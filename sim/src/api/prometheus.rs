@@ -72,7 +72,7 @@ impl Monitoring {
         let Some(query) = query.filter(|q| !q.trim().is_empty()) else {
             return failure("invalid parameter \"query\": unknown position: parse error: no expression found in input");
         };
-        match Selector::parse(&query) {
+        match MetricSelector::parse(&query) {
             Ok(selector) => {
                 let series = self.select(&selector, now);
                 success(&json!({ "resultType": "vector", "result": series }))
@@ -81,7 +81,7 @@ impl Monitoring {
         }
     }
 
-    fn select(&self, selector: &Selector, now: DateTime<Utc>) -> Vec<Value> {
+    fn select(&self, selector: &MetricSelector, now: DateTime<Utc>) -> Vec<Value> {
         let at = |value: &str| json!([now.timestamp(), value]);
         match selector.metric.as_str() {
             "ALERTS" => {
@@ -114,7 +114,7 @@ fn failure(error: &str) -> Reply {
 
 /// The one form of query that is understood: a metric with label matchers, plain or inside one `group(…)`.
 #[derive(Debug, PartialEq, Eq)]
-struct Selector {
+struct MetricSelector {
     metric: String,
     matchers: Vec<Matcher>,
 }
@@ -122,19 +122,19 @@ struct Selector {
 #[derive(Debug, PartialEq, Eq)]
 struct Matcher {
     label: String,
-    operator: Operator,
+    operator: MatchOperator,
     value: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Operator {
+enum MatchOperator {
     Is,
     IsNot,
     IsOneOf,
     IsNoneOf,
 }
 
-impl Selector {
+impl MetricSelector {
     fn parse(query: &str) -> Result<Self, String> {
         let query = query.trim();
         let inner = query.strip_prefix("group(").and_then(|rest| rest.strip_suffix(')')).unwrap_or(query).trim();
@@ -160,7 +160,12 @@ fn matchers_of(text: &str) -> Result<Vec<Matcher>, String> {
     while !rest.is_empty() {
         let end = rest.find(|c: char| !(c.is_ascii_alphanumeric() || c == '_')).ok_or("a label without a value")?;
         let (label, after) = rest.split_at(end);
-        let operators = [("=~", Operator::IsOneOf), ("!~", Operator::IsNoneOf), ("!=", Operator::IsNot), ("=", Operator::Is)];
+        let operators = [
+            ("=~", MatchOperator::IsOneOf),
+            ("!~", MatchOperator::IsNoneOf),
+            ("!=", MatchOperator::IsNot),
+            ("=", MatchOperator::Is),
+        ];
         let after = after.trim_start();
         let (sign, operator) =
             operators.into_iter().find(|(sign, _)| after.starts_with(sign)).ok_or("no operator after a label")?;
@@ -177,10 +182,10 @@ impl Matcher {
         // Of regular expressions, alternatives are understood, and `.*` and `.+` at their ends.
         let one_of = || self.value.split('|').any(|pattern| alternative(pattern, value));
         match self.operator {
-            Operator::Is => self.value == value,
-            Operator::IsNot => self.value != value,
-            Operator::IsOneOf => one_of(),
-            Operator::IsNoneOf => !one_of(),
+            MatchOperator::Is => self.value == value,
+            MatchOperator::IsNot => self.value != value,
+            MatchOperator::IsOneOf => one_of(),
+            MatchOperator::IsNoneOf => !one_of(),
         }
     }
 }
@@ -200,7 +205,7 @@ mod tests {
     use super::*;
 
     fn check(query: &str, labels: &Value, expected: Result<bool, &str>) {
-        let seen = Selector::parse(query).map(|s| s.selects(labels));
+        let seen = MetricSelector::parse(query).map(|s| s.selects(labels));
         match (seen, expected) {
             (Ok(seen), Ok(expected)) => assert_eq!(seen, expected, "{query}"),
             (Err(seen), Err(expected)) => assert!(seen.contains(expected), "{query}: {seen}"),

@@ -10,10 +10,10 @@ use crate::store::ApiError;
 pub(super) const MAGIC: &[u8] = b"k8s\0";
 
 /// A field of a message: number, JSON name, type. Numbers are those of the generated.proto files of k8s.io/api.
-struct Field(u64, &'static str, Type);
+struct ProtoField(u64, &'static str, ProtoType);
 
 #[derive(Clone, Copy)]
-enum Type {
+enum ProtoType {
     Text,
     Texts,
     Int,
@@ -22,55 +22,58 @@ enum Type {
     Map,
     /// Bytes by text; base64 in JSON.
     BytesMap,
-    Message(&'static [Field]),
+    Message(&'static [ProtoField]),
 }
 
-const METADATA: &[Field] = &[
-    Field(1, "name", Type::Text),
-    Field(2, "generateName", Type::Text),
-    Field(3, "namespace", Type::Text),
-    Field(5, "uid", Type::Text),
-    Field(6, "resourceVersion", Type::Text),
-    Field(11, "labels", Type::Map),
-    Field(12, "annotations", Type::Map),
-    Field(14, "finalizers", Type::Texts),
+const METADATA: &[ProtoField] = &[
+    ProtoField(1, "name", ProtoType::Text),
+    ProtoField(2, "generateName", ProtoType::Text),
+    ProtoField(3, "namespace", ProtoType::Text),
+    ProtoField(5, "uid", ProtoType::Text),
+    ProtoField(6, "resourceVersion", ProtoType::Text),
+    ProtoField(11, "labels", ProtoType::Map),
+    ProtoField(12, "annotations", ProtoType::Map),
+    ProtoField(14, "finalizers", ProtoType::Texts),
 ];
-const PRECONDITIONS: &[Field] = &[Field(1, "uid", Type::Text), Field(2, "resourceVersion", Type::Text)];
-const DELETE_OPTIONS: &[Field] = &[
-    Field(1, "gracePeriodSeconds", Type::Int),
-    Field(2, "preconditions", Type::Message(PRECONDITIONS)),
-    Field(4, "propagationPolicy", Type::Text),
-    Field(5, "dryRun", Type::Texts),
+const PRECONDITIONS: &[ProtoField] = &[ProtoField(1, "uid", ProtoType::Text), ProtoField(2, "resourceVersion", ProtoType::Text)];
+const DELETE_OPTIONS: &[ProtoField] = &[
+    ProtoField(1, "gracePeriodSeconds", ProtoType::Int),
+    ProtoField(2, "preconditions", ProtoType::Message(PRECONDITIONS)),
+    ProtoField(4, "propagationPolicy", ProtoType::Text),
+    ProtoField(5, "dryRun", ProtoType::Texts),
 ];
-const EVICTION: &[Field] =
-    &[Field(1, "metadata", Type::Message(METADATA)), Field(2, "deleteOptions", Type::Message(DELETE_OPTIONS))];
-const RESOURCE_ATTRIBUTES: &[Field] = &[
-    Field(1, "namespace", Type::Text),
-    Field(2, "verb", Type::Text),
-    Field(3, "group", Type::Text),
-    Field(4, "version", Type::Text),
-    Field(5, "resource", Type::Text),
-    Field(6, "subresource", Type::Text),
-    Field(7, "name", Type::Text),
+const EVICTION: &[ProtoField] = &[
+    ProtoField(1, "metadata", ProtoType::Message(METADATA)),
+    ProtoField(2, "deleteOptions", ProtoType::Message(DELETE_OPTIONS)),
 ];
-const ACCESS_SPEC: &[Field] = &[Field(1, "resourceAttributes", Type::Message(RESOURCE_ATTRIBUTES))];
-const ACCESS_REVIEW: &[Field] = &[Field(1, "metadata", Type::Message(METADATA)), Field(2, "spec", Type::Message(ACCESS_SPEC))];
-const BARE: &[Field] = &[Field(1, "metadata", Type::Message(METADATA))];
-const CONFIG_MAP: &[Field] = &[
-    Field(1, "metadata", Type::Message(METADATA)),
-    Field(2, "data", Type::Map),
-    Field(3, "binaryData", Type::BytesMap),
-    Field(4, "immutable", Type::Bool),
+const RESOURCE_ATTRIBUTES: &[ProtoField] = &[
+    ProtoField(1, "namespace", ProtoType::Text),
+    ProtoField(2, "verb", ProtoType::Text),
+    ProtoField(3, "group", ProtoType::Text),
+    ProtoField(4, "version", ProtoType::Text),
+    ProtoField(5, "resource", ProtoType::Text),
+    ProtoField(6, "subresource", ProtoType::Text),
+    ProtoField(7, "name", ProtoType::Text),
 ];
-const SECRET: &[Field] = &[
-    Field(1, "metadata", Type::Message(METADATA)),
-    Field(2, "data", Type::BytesMap),
-    Field(3, "type", Type::Text),
-    Field(5, "immutable", Type::Bool),
+const ACCESS_SPEC: &[ProtoField] = &[ProtoField(1, "resourceAttributes", ProtoType::Message(RESOURCE_ATTRIBUTES))];
+const ACCESS_REVIEW: &[ProtoField] =
+    &[ProtoField(1, "metadata", ProtoType::Message(METADATA)), ProtoField(2, "spec", ProtoType::Message(ACCESS_SPEC))];
+const BARE: &[ProtoField] = &[ProtoField(1, "metadata", ProtoType::Message(METADATA))];
+const CONFIG_MAP: &[ProtoField] = &[
+    ProtoField(1, "metadata", ProtoType::Message(METADATA)),
+    ProtoField(2, "data", ProtoType::Map),
+    ProtoField(3, "binaryData", ProtoType::BytesMap),
+    ProtoField(4, "immutable", ProtoType::Bool),
+];
+const SECRET: &[ProtoField] = &[
+    ProtoField(1, "metadata", ProtoType::Message(METADATA)),
+    ProtoField(2, "data", ProtoType::BytesMap),
+    ProtoField(3, "type", ProtoType::Text),
+    ProtoField(5, "immutable", ProtoType::Bool),
 ];
 
 /// The kinds that are read; the others are too large to be worth it.
-const KINDS: &[(&str, &[Field])] = &[
+const KINDS: &[(&str, &[ProtoField])] = &[
     ("ConfigMap", CONFIG_MAP),
     ("DeleteOptions", DELETE_OPTIONS),
     ("Eviction", EVICTION),
@@ -88,13 +91,13 @@ pub(super) fn decode(body: &[u8]) -> Result<Value, ApiError> {
     let (mut kind, mut version, mut raw) = (String::new(), String::new(), &[][..]);
     for (number, value) in wire(envelope).ok_or_else(broken)? {
         match (number, value) {
-            (1, Wire::Bytes(meta)) => {
-                let meta =
-                    message(&[Field(1, "apiVersion", Type::Text), Field(2, "kind", Type::Text)], meta).ok_or_else(broken)?;
+            (1, WireValue::Bytes(meta)) => {
+                let meta = message(&[ProtoField(1, "apiVersion", ProtoType::Text), ProtoField(2, "kind", ProtoType::Text)], meta)
+                    .ok_or_else(broken)?;
                 let text = |key: &str| meta[key].as_str().unwrap_or_default().to_owned();
                 (version, kind) = (text("apiVersion"), text("kind"));
             }
-            (2, Wire::Bytes(bytes)) => raw = bytes,
+            (2, WireValue::Bytes(bytes)) => raw = bytes,
             _ => {}
         }
     }
@@ -109,23 +112,23 @@ pub(super) fn decode(body: &[u8]) -> Result<Value, ApiError> {
 }
 
 /// A value on the wire.
-enum Wire<'a> {
+enum WireValue<'a> {
     Number(u64),
     Bytes(&'a [u8]),
 }
 
 /// The fields of a message in their order; none when it is cut off or uses what Kubernetes does not.
-fn wire(mut bytes: &[u8]) -> Option<Vec<(u64, Wire<'_>)>> {
+fn wire(mut bytes: &[u8]) -> Option<Vec<(u64, WireValue<'_>)>> {
     let mut fields = Vec::new();
     while !bytes.is_empty() {
         let tag = varint(&mut bytes)?;
         let value = match tag & 7 {
-            0 => Wire::Number(varint(&mut bytes)?),
+            0 => WireValue::Number(varint(&mut bytes)?),
             2 => {
                 let length = usize::try_from(varint(&mut bytes)?).ok()?;
                 let (value, rest) = bytes.split_at_checked(length)?;
                 bytes = rest;
-                Wire::Bytes(value)
+                WireValue::Bytes(value)
             }
             _ => return None,
         };
@@ -147,30 +150,35 @@ fn varint(bytes: &mut &[u8]) -> Option<u64> {
     None
 }
 
-fn message(fields: &[Field], bytes: &[u8]) -> Option<Value> {
+fn message(fields: &[ProtoField], bytes: &[u8]) -> Option<Value> {
     let mut object = json!({});
     for (number, value) in wire(bytes)? {
-        let Some(Field(_, name, kind)) = fields.iter().find(|f| f.0 == number) else { continue };
+        let Some(ProtoField(_, name, kind)) = fields.iter().find(|f| f.0 == number) else { continue };
         match (kind, value) {
             // Absent text and empty text are the same on the wire.
-            (Type::Text, Wire::Bytes(text)) if !text.is_empty() => object[name] = json!(std::str::from_utf8(text).ok()?),
-            (Type::Texts, Wire::Bytes(text)) => push(&mut object[name], json!(std::str::from_utf8(text).ok()?)),
-            (Type::Int, Wire::Number(n)) => object[name] = json!(n.cast_signed()),
-            (Type::Bool, Wire::Number(n)) => object[name] = json!(n != 0),
-            (Type::Map | Type::BytesMap, Wire::Bytes(entry)) => {
+            (ProtoType::Text, WireValue::Bytes(text)) if !text.is_empty() => {
+                object[name] = json!(std::str::from_utf8(text).ok()?)
+            }
+            (ProtoType::Texts, WireValue::Bytes(text)) => push(&mut object[name], json!(std::str::from_utf8(text).ok()?)),
+            (ProtoType::Int, WireValue::Number(n)) => object[name] = json!(n.cast_signed()),
+            (ProtoType::Bool, WireValue::Number(n)) => object[name] = json!(n != 0),
+            (ProtoType::Map | ProtoType::BytesMap, WireValue::Bytes(entry)) => {
                 let (key, value) = map_entry(entry)?;
-                let as_text = matches!(kind, Type::Map);
+                let as_text = matches!(kind, ProtoType::Map);
                 object[name][key] = if as_text { json!(std::str::from_utf8(value).ok()?) } else { json!(BASE64.encode(value)) };
             }
-            (Type::Message(fields), Wire::Bytes(inner)) => {
+            (ProtoType::Message(fields), WireValue::Bytes(inner)) => {
                 let inner = message(fields, inner)?;
                 if inner.as_object().is_some_and(|i| !i.is_empty()) {
                     object[name] = inner;
                 }
             }
-            (Type::Text, Wire::Bytes(_)) => {}
-            (Type::Text | Type::Texts | Type::Map | Type::BytesMap | Type::Message(_), Wire::Number(_))
-            | (Type::Int | Type::Bool, Wire::Bytes(_)) => return None,
+            (ProtoType::Text, WireValue::Bytes(_)) => {}
+            (
+                ProtoType::Text | ProtoType::Texts | ProtoType::Map | ProtoType::BytesMap | ProtoType::Message(_),
+                WireValue::Number(_),
+            )
+            | (ProtoType::Int | ProtoType::Bool, WireValue::Bytes(_)) => return None,
         }
     }
     Some(object)
@@ -187,8 +195,8 @@ fn map_entry(entry: &[u8]) -> Option<(&str, &[u8])> {
     let (mut key, mut value) = ("", &[][..]);
     for (number, part) in wire(entry)? {
         match (number, part) {
-            (1, Wire::Bytes(text)) => key = std::str::from_utf8(text).ok()?,
-            (2, Wire::Bytes(bytes)) => value = bytes,
+            (1, WireValue::Bytes(text)) => key = std::str::from_utf8(text).ok()?,
+            (2, WireValue::Bytes(bytes)) => value = bytes,
             _ => {}
         }
     }
@@ -226,9 +234,9 @@ mod tests {
         check("ConfigMap", &map, &Ok(json!({ "metadata": meta, "data": { "k": "v", "l": "w" } })));
         check("Secret", &field(2, &entry(b"k", &[0xff])), &Ok(json!({ "data": { "k": "/w==" } })));
         let options = [vec![8, 0x90, 0x03], field(2, &field(1, b"u")), field(5, b"All")].concat();
-        let told = json!({ "gracePeriodSeconds": 400, "preconditions": { "uid": "u" }, "dryRun": ["All"] });
-        check("DeleteOptions", &options, &Ok(told.clone()));
-        check("Eviction", &field(2, &options), &Ok(json!({ "deleteOptions": told })));
+        let reported = json!({ "gracePeriodSeconds": 400, "preconditions": { "uid": "u" }, "dryRun": ["All"] });
+        check("DeleteOptions", &options, &Ok(reported.clone()));
+        check("Eviction", &field(2, &options), &Ok(json!({ "deleteOptions": reported })));
         check("Deployment", &[], &Err(415));
         check("ConfigMap", &[0x0a, 9, 1], &Err(400));
         check("ConfigMap", &[0x80; 12], &Err(400));

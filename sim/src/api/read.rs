@@ -34,7 +34,7 @@ pub(super) fn not_simulated(subresource: &str) -> ApiError {
 
 pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError> {
     let (target, r) = (&request.target, request.target.resource);
-    let page = Page::parse(request)?;
+    let page = PageCursor::parse(request)?;
     let selector = selector(request)?;
     refuse_the_future(store, page.at_least)?;
     let (revision, objects) = match (page.at, selector.narrows(r, target.ns())) {
@@ -64,7 +64,8 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
         }
         // Shared objects are written out as they are, never copied.
         Accept::Object => {
-            let list = List { kind: format!("{}List", r.kind), api_version: r.api_version(), metadata: meta, items: &selected };
+            let list =
+                ListBody { kind: format!("{}List", r.kind), api_version: r.api_version(), metadata: meta, items: &selected };
             reply::json(200, &list)
         }
     })
@@ -72,7 +73,7 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
 
 #[derive(serde::Serialize)]
 #[serde(rename_all = "camelCase")]
-struct List<'a> {
+struct ListBody<'a> {
     kind: String,
     api_version: String,
     metadata: Value,
@@ -97,14 +98,14 @@ fn position(object: &Value) -> (&str, &str) {
 }
 
 /// Which part of a collection, as of when.
-struct Page {
+struct PageCursor {
     limit: Option<usize>,
     at: Option<u64>,
     at_least: Option<u64>,
     after: Option<(String, String)>,
 }
 
-impl Page {
+impl PageCursor {
     fn parse(request: &ApiRequest) -> Result<Self, ApiError> {
         let query = &request.query;
         let limit = query.number("limit")?.filter(|n| *n > 0).map(|n| usize::try_from(n).unwrap_or(usize::MAX));
@@ -134,7 +135,7 @@ fn refuse_the_future(store: &Store, at_least: Option<u64>) -> Result<(), ApiErro
     match at_least {
         Some(asked) if asked > newest => {
             let message = format!("Too large resource version: {asked}, current: {newest}");
-            let cause = crate::store::Cause::new("ResourceVersionTooLarge", "", "Too large resource version");
+            let cause = crate::store::StatusCause::new("ResourceVersionTooLarge", "", "Too large resource version");
             Err(ApiError::new(504, "Timeout", message).because(&[cause]).retry_after(1))
         }
         Some(_) | None => Ok(()),

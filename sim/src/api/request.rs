@@ -10,15 +10,15 @@ use serde_json::Value;
 
 use super::accept::Accept;
 use super::protobuf;
-use super::query::Query;
-use crate::store::{ApiError, Resource, resources};
+use super::query::QueryParams;
+use crate::store::{ApiError, ResourceType, resources};
 
 /// A parsed request for objects.
 #[derive(Debug)]
 pub(super) struct ApiRequest {
     pub(super) verb: Verb,
-    pub(super) target: Target,
-    pub(super) query: Query,
+    pub(super) target: RequestTarget,
+    pub(super) query: QueryParams,
     pub(super) accept: Accept,
     pub(super) content_type: String,
     pub(super) user_agent: String,
@@ -71,14 +71,14 @@ impl fmt::Display for Verb {
 
 /// What a path names: a collection, an object or a part of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Target {
-    pub(super) resource: &'static Resource,
+pub(super) struct RequestTarget {
+    pub(super) resource: &'static ResourceType,
     pub(super) namespace: Option<String>,
     pub(super) name: Option<String>,
     pub(super) subresource: Option<String>,
 }
 
-impl Target {
+impl RequestTarget {
     /// `plural[.group][/subresource]`, as fault scripts and counters name it.
     pub(super) fn label(&self) -> String {
         match &self.subresource {
@@ -134,7 +134,7 @@ impl Target {
 }
 
 /// The subresources of a resource.
-pub(super) fn subresources(r: &Resource) -> Vec<&'static str> {
+pub(super) fn subresources(r: &ResourceType) -> Vec<&'static str> {
     let mut subs = Vec::new();
     if r.status {
         subs.push("status");
@@ -153,8 +153,8 @@ pub(super) fn subresources(r: &Resource) -> Vec<&'static str> {
 }
 
 impl ApiRequest {
-    pub(super) fn parse(parts: &Parts, target: Target, body: Bytes) -> Result<Self, ApiError> {
-        let query = Query::parse(parts.uri.query());
+    pub(super) fn parse(parts: &Parts, target: RequestTarget, body: Bytes) -> Result<Self, ApiError> {
+        let query = QueryParams::parse(parts.uri.query());
         let verb = verb(&parts.method, &target, &query)?;
         let text = |name| header_text(&parts.headers, name);
         let content_type = text(header::CONTENT_TYPE).split(';').next().unwrap_or_default().trim().to_owned();
@@ -179,7 +179,7 @@ impl ApiRequest {
     }
 }
 
-pub(super) fn verb(method: &Method, target: &Target, query: &Query) -> Result<Verb, ApiError> {
+pub(super) fn verb(method: &Method, target: &RequestTarget, query: &QueryParams) -> Result<Verb, ApiError> {
     let named = target.name.is_some();
     match (method.as_str(), named) {
         ("GET" | "HEAD", _) if query.is_true("watch") && target.subresource.is_none() => Ok(Verb::Watch),
@@ -222,7 +222,7 @@ mod tests {
     type Named<'a> = (&'a str, Option<&'a str>, Option<&'a str>, Option<&'a str>);
 
     fn check(path: &str, expect: Option<Named<'_>>) {
-        let target = Target::parse(path);
+        let target = RequestTarget::parse(path);
         let got = target.as_ref().map(|t| (t.resource.kind, t.ns(), t.name.as_deref(), t.subresource.as_deref()));
         assert_eq!(got, expect, "{path}");
     }

@@ -6,14 +6,20 @@ use super::discovery::REVIEWS;
 use super::reply::{self, Reply};
 use super::request::{Verb, parse_body};
 use crate::clock::rfc3339;
-use crate::faults::{Faults, Subject};
+use crate::faults::{FaultInjector, Subject};
 use crate::store::{ApiError, Store};
 
 /// The user that every client is: the first administrator, who is no member of `system:masters`.
 pub(super) const USER: &str = "kube:admin";
 
 /// Answers a review; none when the path is another.
-pub(super) fn answer(path: &str, body: &[u8], store: &Store, faults: &Faults, agent: &str) -> Option<Result<Reply, ApiError>> {
+pub(super) fn answer(
+    path: &str,
+    body: &[u8],
+    store: &Store,
+    faults: &FaultInjector,
+    agent: &str,
+) -> Option<Result<Reply, ApiError>> {
     let path = path.strip_prefix("/apis/")?;
     let (_, _, plural, kind) =
         REVIEWS.iter().find(|(group, version, plural, _)| path == format!("{group}/{version}/{plural}"))?;
@@ -36,7 +42,7 @@ pub(super) fn answer(path: &str, body: &[u8], store: &Store, faults: &Faults, ag
     }))
 }
 
-fn access(spec: &Value, faults: &Faults, agent: &str) -> Value {
+fn access(spec: &Value, faults: &FaultInjector, agent: &str) -> Value {
     let asked = &spec["resourceAttributes"];
     let text = |key: &str| asked[key].as_str().unwrap_or_default();
     let (plural, group, sub) = (text("resource"), text("group"), text("subresource"));

@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::store::{ApiError, Cause, Resource};
+use crate::store::{ApiError, ResourceType, StatusCause};
 
 /// The scale of an object.
-pub(super) fn of(r: &Resource, object: &Value) -> Value {
+pub(super) fn of(r: &ResourceType, object: &Value) -> Value {
     let meta = &object["metadata"];
     let mut scale_meta = json!({});
     for key in ["name", "namespace", "uid", "resourceVersion", "creationTimestamp"] {
@@ -27,7 +27,7 @@ pub(super) fn of(r: &Resource, object: &Value) -> Value {
 }
 
 /// Gives the object the scale's replicas.
-pub(super) fn set(r: &Resource, object: &mut Value, scale: &Value) -> Result<(), ApiError> {
+pub(super) fn set(r: &ResourceType, object: &mut Value, scale: &Value) -> Result<(), ApiError> {
     let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
     let version = scale["metadata"]["resourceVersion"].as_str().unwrap_or_default();
     if !version.is_empty() && object["metadata"]["resourceVersion"] != version {
@@ -38,7 +38,7 @@ pub(super) fn set(r: &Resource, object: &mut Value, scale: &Value) -> Result<(),
         ));
     }
     let Some(replicas) = scale["spec"].get("replicas").map_or(Some(0), Value::as_u64) else {
-        let cause = Cause::new("FieldValueInvalid", "spec.replicas", "Invalid value: must be greater than or equal to 0");
+        let cause = StatusCause::new("FieldValueInvalid", "spec.replicas", "Invalid value: must be greater than or equal to 0");
         return Err(ApiError::invalid(r, &name, &[cause]));
     };
     object["spec"]["replicas"] = json!(replicas);

@@ -2,23 +2,23 @@
 
 use serde_json::Value;
 
-use crate::store::{Among, ApiError, Resource, resources};
+use crate::store::{ApiError, IndexFilter, ResourceType, resources};
 
 /// Which objects of a collection a client wants.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Selector {
-    labels: Vec<Requirement>,
+    labels: Vec<LabelTerm>,
     fields: Vec<FieldTerm>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Requirement {
+struct LabelTerm {
     key: String,
-    operator: Operator,
+    operator: LabelOperator,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Operator {
+enum LabelOperator {
     In(Vec<String>),
     NotIn(Vec<String>),
     Exists,
@@ -34,7 +34,7 @@ struct FieldTerm {
 
 impl Selector {
     /// Reads the query form of both selectors.
-    pub fn parse(r: &Resource, labels: Option<&str>, fields: Option<&str>) -> Result<Self, ApiError> {
+    pub fn parse(r: &ResourceType, labels: Option<&str>, fields: Option<&str>) -> Result<Self, ApiError> {
         Ok(Self { labels: parse_labels(labels.unwrap_or_default())?, fields: parse_fields(r, fields.unwrap_or_default())? })
     }
 
@@ -42,18 +42,18 @@ impl Selector {
     pub fn of_object(selector: &Value) -> Result<Self, ApiError> {
         let mut labels = Vec::new();
         for (key, value) in selector["matchLabels"].as_object().into_iter().flatten() {
-            labels.push(Requirement { key: key.clone(), operator: Operator::In(vec![text(value)]) });
+            labels.push(LabelTerm { key: key.clone(), operator: LabelOperator::In(vec![text(value)]) });
         }
         for expression in selector["matchExpressions"].as_array().into_iter().flatten() {
             let values = expression["values"].as_array().into_iter().flatten().map(text).collect();
             let operator = match expression["operator"].as_str().unwrap_or_default() {
-                "In" => Operator::In(values),
-                "NotIn" => Operator::NotIn(values),
-                "Exists" => Operator::Exists,
-                "DoesNotExist" => Operator::DoesNotExist,
+                "In" => LabelOperator::In(values),
+                "NotIn" => LabelOperator::NotIn(values),
+                "Exists" => LabelOperator::Exists,
+                "DoesNotExist" => LabelOperator::DoesNotExist,
                 other => return Err(ApiError::bad_request(format!("{other:?} is not a valid label selector operator"))),
             };
-            labels.push(Requirement { key: text(&expression["key"]), operator });
+            labels.push(LabelTerm { key: text(&expression["key"]), operator });
         }
         Ok(Self { labels, fields: Vec::new() })
     }
@@ -66,11 +66,11 @@ impl Selector {
     }
 
     /// The few objects that can be selected at all, where an index finds them.
-    pub fn narrows<'a>(&'a self, r: &Resource, ns: Option<&'a str>) -> Option<Among<'a>> {
+    pub fn narrows<'a>(&'a self, r: &ResourceType, ns: Option<&'a str>) -> Option<IndexFilter<'a>> {
         let exact = |pointer: &str| self.fields.iter().find(|t| t.equal && t.pointer == pointer).map(|t| t.value.as_str());
         let name = exact("/metadata/name").filter(|_| ns.is_some() || !r.namespaced);
         let node = exact("/spec/nodeName").filter(|_| *r == resources::PODS);
-        name.map(|name| Among::Named(ns, name)).or_else(|| node.map(|node| Among::OnNode(ns, node)))
+        name.map(|name| IndexFilter::Named(ns, name)).or_else(|| node.map(|node| IndexFilter::OnNode(ns, node)))
     }
 
     /// Whether everything is selected.
@@ -79,15 +79,15 @@ impl Selector {
     }
 }
 
-impl Requirement {
+impl LabelTerm {
     fn matches(&self, value: Option<&str>) -> bool {
         match (&self.operator, value) {
-            (Operator::In(values), Some(value)) => values.iter().any(|v| v == value),
-            (Operator::NotIn(values), Some(value)) => !values.iter().any(|v| v == value),
-            (Operator::Exists, value) => value.is_some(),
-            (Operator::DoesNotExist, value) => value.is_none(),
-            (Operator::In(_), None) => false,
-            (Operator::NotIn(_), None) => true,
+            (LabelOperator::In(values), Some(value)) => values.iter().any(|v| v == value),
+            (LabelOperator::NotIn(values), Some(value)) => !values.iter().any(|v| v == value),
+            (LabelOperator::Exists, value) => value.is_some(),
+            (LabelOperator::DoesNotExist, value) => value.is_none(),
+            (LabelOperator::In(_), None) => false,
+            (LabelOperator::NotIn(_), None) => true,
         }
     }
 }
@@ -114,7 +114,7 @@ fn terms(text: &str) -> impl Iterator<Item = &str> {
     .filter(|t| !t.is_empty())
 }
 
-fn parse_labels(text: &str) -> Result<Vec<Requirement>, ApiError> {
+fn parse_labels(text: &str) -> Result<Vec<LabelTerm>, ApiError> {
     terms(text)
         .map(|term| {
             parse_label(term).ok_or_else(|| ApiError::bad_request(format!("unable to parse requirement: {term:?} is not valid")))
@@ -122,34 +122,34 @@ fn parse_labels(text: &str) -> Result<Vec<Requirement>, ApiError> {
         .collect()
 }
 
-fn parse_label(term: &str) -> Option<Requirement> {
+fn parse_label(term: &str) -> Option<LabelTerm> {
     let is_key =
         |key: &str| !key.is_empty() && key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '/'));
-    let make = |key: &str, operator| is_key(key.trim()).then(|| Requirement { key: key.trim().to_owned(), operator });
+    let make = |key: &str, operator| is_key(key.trim()).then(|| LabelTerm { key: key.trim().to_owned(), operator });
     if let Some(key) = term.strip_prefix('!') {
-        return make(key, Operator::DoesNotExist);
+        return make(key, LabelOperator::DoesNotExist);
     }
     let one = |value: &str| vec![value.trim().to_owned()];
     if let Some((key, value)) = term.split_once("!=") {
-        return make(key, Operator::NotIn(one(value)));
+        return make(key, LabelOperator::NotIn(one(value)));
     }
     if let Some((key, value)) = term.split_once("==").or_else(|| term.split_once('=')) {
-        return make(key, Operator::In(one(value)));
+        return make(key, LabelOperator::In(one(value)));
     }
     if let Some((head, values)) = term.strip_suffix(')').and_then(|t| t.split_once('(')) {
         let values = values.split(',').map(|v| v.trim().to_owned()).collect();
         let (key, operator) = head.trim().rsplit_once(char::is_whitespace)?;
         return match operator {
-            "in" => make(key, Operator::In(values)),
-            "notin" => make(key, Operator::NotIn(values)),
+            "in" => make(key, LabelOperator::In(values)),
+            "notin" => make(key, LabelOperator::NotIn(values)),
             _ => None,
         };
     }
-    make(term, Operator::Exists)
+    make(term, LabelOperator::Exists)
 }
 
 /// Fields that can be selected on, beyond name and namespace.
-fn selectable(r: &Resource) -> &'static [&'static str] {
+fn selectable(r: &ResourceType) -> &'static [&'static str] {
     if *r == resources::PODS {
         &["spec.nodeName", "spec.restartPolicy", "spec.schedulerName", "spec.serviceAccountName", "status.phase", "status.podIP"]
     } else if *r == resources::NODES {
@@ -167,11 +167,11 @@ fn selectable(r: &Resource) -> &'static [&'static str] {
     }
 }
 
-fn parse_fields(r: &Resource, text: &str) -> Result<Vec<FieldTerm>, ApiError> {
+fn parse_fields(r: &ResourceType, text: &str) -> Result<Vec<FieldTerm>, ApiError> {
     terms(text).map(|term| parse_field(r, term)).collect()
 }
 
-fn parse_field(r: &Resource, term: &str) -> Result<FieldTerm, ApiError> {
+fn parse_field(r: &ResourceType, term: &str) -> Result<FieldTerm, ApiError> {
     let (path, value, equal) = if let Some((path, value)) = term.split_once("!=") {
         (path, value, false)
     } else if let Some((path, value)) = term.split_once("==").or_else(|| term.split_once('=')) {

@@ -16,18 +16,18 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 
-use super::arrival::{Arrival, is_host};
-use super::auth::Auth;
+use super::auth::Authenticator;
 use super::body::SimBody;
+use super::incoming::{IncomingRequest, is_host};
 use super::prometheus::{Monitoring, PROMETHEUS_PATH};
 use super::reply::{self, Reply};
 use super::request::{ApiRequest, Verb, header_text};
 use super::uptime::Uptime;
-use super::watch::{Limits, Watch};
+use super::watch::{WatchLimits, WatchStream};
 use super::{discovery, eviction, exec, openapi, read, review, write};
-use crate::audit::{Access, Audit, AuditRecord, ReadKey};
+use crate::audit::{Audit, AuditRecord, AuditedAccess, ReadKey};
 use crate::containers::Containers;
-use crate::faults::{Effect, FaultScript, Faults, Verdict};
+use crate::faults::{FaultDecision, FaultEffect, FaultInjector, FaultScript};
 use crate::openstack::{self, OpenStack};
 use crate::store::{ApiError, Store};
 
@@ -49,15 +49,15 @@ pub enum ConnectionLost {
 /// The simulated API server; clones are the same server.
 #[derive(Clone, Debug)]
 pub struct ApiService {
-    inner: Arc<Inner>,
+    inner: Arc<ApiState>,
 }
 
 #[derive(Debug)]
-struct Inner {
+struct ApiState {
     store: Store,
     audit: Audit,
-    faults: Faults,
-    auth: Auth,
+    faults: FaultInjector,
+    auth: Authenticator,
     version: RwLock<String>,
     uptime: Uptime,
     latency_micros: AtomicU64,
@@ -66,7 +66,7 @@ struct Inner {
     updates: OnceLock<UpdateService>,
     monitoring: OnceLock<Monitoring>,
     openstack: OnceLock<OpenStack>,
-    containers: RwLock<Option<Running>>,
+    containers: RwLock<Option<ContainerRuntime>>,
 }
 
 /// The path at which update services answer, the vendor's own too.
@@ -84,9 +84,9 @@ impl fmt::Debug for UpdateService {
 }
 
 /// What runs in containers.
-struct Running(Arc<dyn Containers>);
+struct ContainerRuntime(Arc<dyn Containers>);
 
-impl fmt::Debug for Running {
+impl fmt::Debug for ContainerRuntime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Running")
     }
@@ -100,12 +100,12 @@ impl ApiService {
 
     /// A server of this store, with faults; `seed` decides those that come with a probability.
     pub fn with_faults(store: Store, script: FaultScript, seed: u64) -> Self {
-        let faults = Faults::new(store.clock().clone(), script, seed);
-        let inner = Inner {
+        let faults = FaultInjector::new(store.clock().clone(), script, seed);
+        let inner = ApiState {
             store,
             audit: Audit::default(),
             faults,
-            auth: Auth::default(),
+            auth: Authenticator::default(),
             version: RwLock::new(DEFAULT_VERSION.to_owned()),
             uptime: Uptime::new(),
             latency_micros: AtomicU64::new(0),
@@ -129,7 +129,7 @@ impl ApiService {
     }
 
     /// The faults, to add to or to end.
-    pub fn faults(&self) -> &Faults {
+    pub fn faults(&self) -> &FaultInjector {
         &self.inner.faults
     }
 
@@ -146,7 +146,7 @@ impl ApiService {
 
     /// Lets these run the commands in the containers of pods, instead of what did before; without any, `pods/exec` is not served.
     pub fn run_containers(&self, containers: Arc<dyn Containers>) {
-        *self.inner.containers.write().unwrap_or_else(PoisonError::into_inner) = Some(Running(containers));
+        *self.inner.containers.write().unwrap_or_else(PoisonError::into_inner) = Some(ContainerRuntime(containers));
     }
 
     /// Serves the monitoring API too, under [`PROMETHEUS_PATH`].
@@ -188,7 +188,7 @@ impl ApiService {
         self.inner.uptime.cut_off(cut);
     }
 
-    pub(crate) fn auth(&self) -> &Auth {
+    pub(crate) fn auth(&self) -> &Authenticator {
         &self.inner.auth
     }
 
@@ -231,21 +231,21 @@ impl ApiService {
         if let Some(openstack) = openstack {
             return openstack.answer(&parts, &body).map(|reply| self.stamped(reply));
         }
-        let mut arrival = Arrival::of(&parts);
+        let mut incoming = IncomingRequest::of(&parts);
         if is_host {
-            return self.host(&parts, &body, arrival).map(|reply| self.stamped(reply));
+            return self.host(&parts, &body, incoming).map(|reply| self.stamped(reply));
         }
-        let running = self.containers().filter(|_| arrival.is_exec());
+        let running = self.containers().filter(|_| incoming.is_exec());
         if running.as_ref().is_some_and(|containers| !containers.is_act(&exec::words(&parts))) {
-            arrival.verb = Verb::Get;
+            incoming.verb = Verb::Get;
         }
-        let verdict = self.inner.faults.judge(&arrival.subject());
+        let verdict = self.inner.faults.evaluate(&incoming.subject());
         if !verdict.delay.is_zero() {
             tokio::time::sleep(verdict.delay).await;
         }
         let reply = match &running {
-            Some(containers) => self.exec(parts, &arrival, &verdict, containers).await,
-            None => self.decide(&parts, &body, &arrival, &verdict),
+            Some(containers) => self.exec(parts, &incoming, &verdict, containers).await,
+            None => self.decide(&parts, &body, &incoming, &verdict),
         };
         reply.map(|reply| self.stamped(reply))
     }
@@ -259,104 +259,125 @@ impl ApiService {
     async fn exec(
         &self,
         parts: Parts,
-        arrival: &Arrival,
-        verdict: &Verdict,
+        incoming: &IncomingRequest,
+        verdict: &FaultDecision,
         containers: &Arc<dyn Containers>,
     ) -> Result<Reply, ConnectionLost> {
         let unheard = match &verdict.effect {
-            None | Some(Effect::Delay { .. }) => false,
-            Some(Effect::ResetAfter | Effect::Status { applied: true, .. }) => true,
-            Some(_) => return self.decide(&parts, &Bytes::new(), arrival, verdict),
+            None | Some(FaultEffect::Delay { .. }) => false,
+            Some(FaultEffect::ResetAfter | FaultEffect::Status { applied: true, .. }) => true,
+            Some(_) => return self.decide(&parts, &Bytes::new(), incoming, verdict),
         };
-        if let Err(error) = self.admit(&parts, arrival, false) {
-            return Ok(self.refused(&parts, &Bytes::new(), arrival, &error));
+        if let Err(error) = self.admit(&parts, incoming, false) {
+            return Ok(self.refused(&parts, &Bytes::new(), incoming, &error));
         }
-        let target = arrival.target.as_ref().ok_or(ConnectionLost::Reset)?;
-        let command = match exec::Command::parse(&parts, target, &self.inner.store) {
+        let target = incoming.target.as_ref().ok_or(ConnectionLost::Reset)?;
+        let command = match exec::ExecSession::parse(&parts, target, &self.inner.store) {
             Ok(command) => command,
-            Err(error) => return Ok(self.refused(&parts, &Bytes::new(), arrival, &error)),
+            Err(error) => return Ok(self.refused(&parts, &Bytes::new(), incoming, &error)),
         };
-        self.record(&parts, &Bytes::new(), arrival, 101);
+        self.record(&parts, &Bytes::new(), incoming, 101);
         if !unheard {
             return Ok(command.serve(parts, Arc::clone(containers)));
         }
-        command.run_unheard(containers.as_ref()).await;
+        command.run_detached(containers.as_ref()).await;
         match &verdict.effect {
-            Some(Effect::Status { code, retry_after_seconds, .. }) => Ok(reply::error(&scripted(*code, *retry_after_seconds))),
+            Some(FaultEffect::Status { code, retry_after_seconds, .. }) => {
+                Ok(reply::error(&scripted(*code, *retry_after_seconds)))
+            }
             Some(_) | None => Err(ConnectionLost::Reset),
         }
     }
 
     /// Whether the client may ask now.
-    fn admit(&self, parts: &Parts, arrival: &Arrival, expired: bool) -> Result<(), ApiError> {
+    fn admit(&self, parts: &Parts, incoming: &IncomingRequest, expired: bool) -> Result<(), ApiError> {
         // Prometheus stands behind its own door.
-        if arrival.path.starts_with(PROMETHEUS_PATH) {
+        if incoming.path.starts_with(PROMETHEUS_PATH) {
             return Ok(());
         }
         self.inner.auth.check(&parts.headers, expired)?;
         // The update service is another server.
-        let starting = arrival.path != UPDATE_SERVICE_PATH && self.inner.uptime.is_starting(self.inner.store.clock().now());
-        if starting { Err(forbidden(arrival)) } else { Ok(()) }
+        let starting = incoming.path != UPDATE_SERVICE_PATH && self.inner.uptime.is_starting(self.inner.store.clock().now());
+        if starting { Err(forbidden(incoming)) } else { Ok(()) }
     }
 
-    fn decide(&self, parts: &Parts, body: &Bytes, arrival: &Arrival, verdict: &Verdict) -> Result<Reply, ConnectionLost> {
-        if let Err(error) = self.admit(parts, arrival, verdict.effect == Some(Effect::ExpiredToken)) {
-            return Ok(self.refused(parts, body, arrival, &error));
+    fn decide(
+        &self,
+        parts: &Parts,
+        body: &Bytes,
+        incoming: &IncomingRequest,
+        verdict: &FaultDecision,
+    ) -> Result<Reply, ConnectionLost> {
+        if let Err(error) = self.admit(parts, incoming, verdict.effect == Some(FaultEffect::ExpiredToken)) {
+            return Ok(self.refused(parts, body, incoming, &error));
         }
         match &verdict.effect {
-            Some(Effect::Outage) => Err(ConnectionLost::Refused),
-            Some(Effect::ResetBefore) => Err(ConnectionLost::Reset),
-            Some(Effect::ResetAfter) => {
-                drop(self.carry_out(parts, body, arrival, None));
+            Some(FaultEffect::Outage) => Err(ConnectionLost::Refused),
+            Some(FaultEffect::ResetBefore) => Err(ConnectionLost::Reset),
+            Some(FaultEffect::ResetAfter) => {
+                drop(self.execute(parts, body, incoming, None));
                 Err(ConnectionLost::Reset)
             }
-            Some(Effect::Status { code, retry_after_seconds, applied }) => {
+            Some(FaultEffect::Status { code, retry_after_seconds, applied }) => {
                 let error = scripted(*code, *retry_after_seconds);
                 if !applied {
-                    return Ok(self.refused(parts, body, arrival, &error));
+                    return Ok(self.refused(parts, body, incoming, &error));
                 }
-                drop(self.carry_out(parts, body, arrival, None));
+                drop(self.execute(parts, body, incoming, None));
                 Ok(reply::error(&error))
             }
-            Some(Effect::Forbidden) => Ok(self.refused(parts, body, arrival, &forbidden(arrival))),
-            effect @ (Some(Effect::DropWatch { .. } | Effect::ExpireWatch | Effect::ExpiredToken | Effect::Delay { .. })
-            | None) => Ok(self.carry_out(parts, body, arrival, effect.as_ref())),
+            Some(FaultEffect::Forbidden) => Ok(self.refused(parts, body, incoming, &forbidden(incoming))),
+            effect @ (Some(
+                FaultEffect::DropWatch { .. } | FaultEffect::ExpireWatch | FaultEffect::ExpiredToken | FaultEffect::Delay { .. },
+            )
+            | None) => Ok(self.execute(parts, body, incoming, effect.as_ref())),
         }
     }
 
     /// Carries a request out and records it.
-    fn carry_out(&self, parts: &Parts, body: &Bytes, arrival: &Arrival, effect: Option<&Effect>) -> Reply {
-        let reply = self.answer(parts, body.clone(), arrival, effect).unwrap_or_else(|error| reply::error(&error));
-        self.record(parts, body, arrival, reply.status().as_u16());
+    fn execute(&self, parts: &Parts, body: &Bytes, incoming: &IncomingRequest, effect: Option<&FaultEffect>) -> Reply {
+        let reply = self.answer(parts, body.clone(), incoming, effect).unwrap_or_else(|error| reply::error(&error));
+        self.record(parts, body, incoming, reply.status().as_u16());
         reply
     }
 
-    fn refused(&self, parts: &Parts, body: &Bytes, arrival: &Arrival, error: &ApiError) -> Reply {
-        self.record(parts, body, arrival, error.code);
+    fn refused(&self, parts: &Parts, body: &Bytes, incoming: &IncomingRequest, error: &ApiError) -> Reply {
+        self.record(parts, body, incoming, error.code);
         reply::error(error)
     }
 
-    fn record(&self, parts: &Parts, body: &Bytes, arrival: &Arrival, code: u16) {
-        if let Some(target) = &arrival.target {
+    fn record(&self, parts: &Parts, body: &Bytes, incoming: &IncomingRequest, code: u16) {
+        if let Some(target) = &incoming.target {
             let (namespace, name) = (target.namespace.clone(), target.name.clone());
-            self.inner.audit.accessed(Access { verb: arrival.verb.to_string(), resource: target.label(), namespace, name });
+            self.inner.audit.accessed(AuditedAccess {
+                verb: incoming.verb.to_string(),
+                resource: target.label(),
+                namespace,
+                name,
+            });
         }
-        if arrival.target.is_some() && arrival.verb.writes() {
-            let path = parts.uri.path_and_query().map_or_else(|| arrival.path.clone(), ToString::to_string);
+        if incoming.target.is_some() && incoming.verb.writes() {
+            let path = parts.uri.path_and_query().map_or_else(|| incoming.path.clone(), ToString::to_string);
             let body = if body.is_empty() { Value::Null } else { super::request::parse_body(body).unwrap_or(Value::Null) };
-            let who = format!("{} {}", review::USER, arrival.agent);
+            let who = format!("{} {}", review::USER, incoming.agent);
             let at = self.inner.store.clock().now();
-            self.inner.audit.wrote(AuditRecord { at, who, verb: arrival.verb.to_string(), path, body, code });
+            self.inner.audit.wrote(AuditRecord { at, who, verb: incoming.verb.to_string(), path, body, code });
         } else {
-            let resource = if arrival.target.is_some() { arrival.label.clone() } else { arrival.path.clone() };
-            let unpaged = arrival.target.is_some() && arrival.verb == Verb::List && !arrival.paged;
-            self.inner.audit.read(ReadKey { verb: arrival.verb.to_string(), resource, unpaged });
+            let resource = if incoming.target.is_some() { incoming.label.clone() } else { incoming.path.clone() };
+            let unpaged = incoming.target.is_some() && incoming.verb == Verb::List && !incoming.paged;
+            self.inner.audit.read(ReadKey { verb: incoming.verb.to_string(), resource, unpaged });
         }
     }
 
-    fn answer(&self, parts: &Parts, body: Bytes, arrival: &Arrival, effect: Option<&Effect>) -> Result<Reply, ApiError> {
+    fn answer(
+        &self,
+        parts: &Parts,
+        body: Bytes,
+        incoming: &IncomingRequest,
+        effect: Option<&FaultEffect>,
+    ) -> Result<Reply, ApiError> {
         let store = &self.inner.store;
-        let Some(target) = arrival.target.clone() else { return self.answer_beside(parts, &body, arrival) };
+        let Some(target) = incoming.target.clone() else { return self.answer_beside(parts, &body, incoming) };
         let request = ApiRequest::parse(parts, target, body)?;
         let part = request.target.subresource.as_deref();
         match (request.verb, part) {
@@ -379,26 +400,26 @@ impl ApiService {
         }
     }
 
-    fn watch(&self, request: &ApiRequest, effect: Option<&Effect>) -> Result<Reply, ApiError> {
+    fn watch(&self, request: &ApiRequest, effect: Option<&FaultEffect>) -> Result<Reply, ApiError> {
         let drop_after = match effect {
-            Some(Effect::DropWatch { after_events }) => Some(*after_events),
+            Some(FaultEffect::DropWatch { after_events }) => Some(*after_events),
             Some(_) | None => None,
         };
-        let limits = Limits {
+        let limits = WatchLimits {
             drop_after,
             outage_at: self.inner.faults.next_outage(),
             connection: self.inner.uptime.connect(),
-            expired: effect == Some(&Effect::ExpireWatch),
+            expired: effect == Some(&FaultEffect::ExpireWatch),
         };
-        let watch = Watch::open(&self.inner.store, request, limits, self.inner.audit.watching())?;
+        let watch = WatchStream::open(&self.inner.store, request, limits, self.inner.audit.watching())?;
         let media = HeaderValue::from_static("application/json");
         Ok(reply::with_body(200, SimBody::stream(watch.into_stream()), media))
     }
 
     /// Answers what is not about objects.
-    fn answer_beside(&self, parts: &Parts, body: &Bytes, arrival: &Arrival) -> Result<Reply, ApiError> {
+    fn answer_beside(&self, parts: &Parts, body: &Bytes, incoming: &IncomingRequest) -> Result<Reply, ApiError> {
         let accept = header_text(&parts.headers, header::ACCEPT);
-        let path = arrival.path.as_str();
+        let path = incoming.path.as_str();
         match path.trim_end_matches('/') {
             "/version" => return Ok(reply::json(200, &self.version())),
             "/healthz" | "/readyz" | "/livez" => return Ok(reply::text("ok")),
@@ -411,7 +432,7 @@ impl ApiService {
         if let Some(answer) = discovery::answer(path, &accept).or_else(|| openapi::answer(path, &accept)) {
             return Ok(answer);
         }
-        review::answer(path, body, &self.inner.store, &self.inner.faults, &arrival.agent)
+        review::answer(path, body, &self.inner.store, &self.inner.faults, &incoming.agent)
             .unwrap_or_else(|| Err(ApiError::no_such_path()))
     }
 
@@ -460,7 +481,7 @@ where
         let is_upgrade = exec::is_upgrade(&parts);
         let request = Request::from_parts(parts, body);
         if is_upgrade {
-            return Box::pin(over_a_connection(service, request));
+            return Box::pin(serve_in_memory(service, request));
         }
         Box::pin(async move { service.handle(request).await })
     }
@@ -484,13 +505,13 @@ pub(super) fn scripted(code: u16, retry_after_seconds: Option<u32>) -> ApiError 
     }
 }
 
-fn forbidden(arrival: &Arrival) -> ApiError {
-    let subject = arrival.subject();
-    let Some(target) = &arrival.target else {
+fn forbidden(incoming: &IncomingRequest) -> ApiError {
+    let subject = incoming.subject();
+    let Some(target) = &incoming.target else {
         return ApiError::new(
             403,
             "Forbidden",
-            format!("forbidden: User \"{}\" cannot {} path \"{}\"", review::USER, subject.verb, arrival.path),
+            format!("forbidden: User \"{}\" cannot {} path \"{}\"", review::USER, subject.verb, incoming.path),
         );
     };
     let (r, name) = (target.resource, subject.name);
@@ -510,12 +531,12 @@ fn forbidden(arrival: &Arrival) -> ApiError {
 }
 
 /// Takes a request to the service over a connection in memory, because only a connection can be switched over.
-async fn over_a_connection<B>(service: ApiService, request: Request<B>) -> Result<Reply, ConnectionLost>
+async fn serve_in_memory<B>(service: ApiService, request: Request<B>) -> Result<Reply, ConnectionLost>
 where
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    let (ours, theirs) = tokio::io::duplex(exec::PIECE);
+    let (ours, theirs) = tokio::io::duplex(exec::CHUNK_BYTES);
     let handler = service_fn(move |request| {
         let service = service.clone();
         async move { service.handle(request).await }

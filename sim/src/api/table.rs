@@ -6,10 +6,10 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
 use super::accept::{Accept, RowObject};
-use crate::store::{Cell, Column, Resource};
+use crate::store::{Cell, Column, ResourceType};
 
 /// Renders one object as the client wants it.
-pub(super) fn render_one(r: &Resource, accept: Accept, object: &Arc<Value>, now: DateTime<Utc>) -> Arc<Value> {
+pub(super) fn render_one(r: &ResourceType, accept: Accept, object: &Arc<Value>, now: DateTime<Utc>) -> Arc<Value> {
     match accept {
         Accept::Object => object.clone(),
         Accept::Metadata => Arc::new(metadata_only(object)),
@@ -21,7 +21,7 @@ pub(super) fn render_one(r: &Resource, accept: Accept, object: &Arc<Value>, now:
 }
 
 /// A table of objects.
-pub(super) fn table(r: &Resource, rows: RowObject, objects: &[Arc<Value>], list_meta: &Value, now: DateTime<Utc>) -> Value {
+pub(super) fn table(r: &ResourceType, rows: RowObject, objects: &[Arc<Value>], list_meta: &Value, now: DateTime<Utc>) -> Value {
     let columns: Vec<Value> = r.columns.iter().map(|column| definition(r, column)).collect();
     let rows: Vec<Value> = objects.iter().map(|o| row(r, rows, o, now)).collect();
     json!({
@@ -35,14 +35,14 @@ pub(super) fn metadata_only(object: &Value) -> Value {
     json!({ "kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": object["metadata"] })
 }
 
-fn definition(r: &Resource, column: &Column) -> Value {
+fn definition(r: &ResourceType, column: &Column) -> Value {
     let format = if column.name == "Name" { "name" } else { "" };
     // The cells are ages in either case; only custom resources call them dates.
     let kind = if column.kind == "date" && !r.custom { "string" } else { column.kind };
     json!({ "name": column.name, "type": kind, "format": format, "description": "", "priority": column.priority })
 }
 
-fn row(r: &Resource, rows: RowObject, object: &Arc<Value>, now: DateTime<Utc>) -> Value {
+fn row(r: &ResourceType, rows: RowObject, object: &Arc<Value>, now: DateTime<Utc>) -> Value {
     let cells: Vec<Value> = r.columns.iter().map(|c| cell(c, object, now)).collect();
     match rows {
         RowObject::None => json!({ "cells": cells }),
@@ -112,7 +112,7 @@ mod tests {
         check(4000 * 86_400, "10y");
     }
 
-    fn check(r: &Resource, object: Value, expect: &str) {
+    fn check(r: &ResourceType, object: Value, expect: &str) {
         let now = DateTime::parse_from_rfc3339("2025-01-02T00:00:00Z").expect("a time").to_utc();
         let mut object = object;
         object["metadata"]["creationTimestamp"] = json!("2025-01-01T00:00:00Z");

@@ -7,12 +7,12 @@ use super::patch;
 use super::reply::Reply;
 use super::request::{ApiRequest, Verb};
 use super::validate::undecodable;
-use crate::store::{ApiError, Cause};
+use crate::store::{ApiError, StatusCause};
 
 const WARNING: HeaderName = HeaderName::from_static("warning");
 
 /// Refuses unknown fields when the client asks for that; server-side apply always does.
-pub(super) fn judge(request: &ApiRequest, object: &Value, unknown: &[String]) -> Result<(), ApiError> {
+pub(super) fn evaluate(request: &ApiRequest, object: &Value, unknown: &[String]) -> Result<(), ApiError> {
     let (r, is_apply) = (request.target.resource, request.content_type == patch::APPLY);
     let Some(first) = unknown.first() else { return Ok(()) };
     if is_apply && request.verb == Verb::Patch {
@@ -34,7 +34,7 @@ pub(super) fn judge(request: &ApiRequest, object: &Value, unknown: &[String]) ->
     // The server has no name for what a patch made.
     let message = format!("Invalid value: {:?}: {why}", object.to_string());
     let error = ApiError::new(422, "Invalid", format!(" \"\" is invalid: patch: {message}"));
-    Err(error.because(&[Cause::new("FieldValueInvalid", "patch", message)]))
+    Err(error.because(&[StatusCause::new("FieldValueInvalid", "patch", message)]))
 }
 
 /// The reply with a warning for each unknown field, unless the client does not want to know.

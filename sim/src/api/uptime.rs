@@ -8,10 +8,10 @@ const READS_ROLES: TimeDelta = TimeDelta::seconds(3);
 
 /// The state of the server's process, and of the network in front of it.
 #[derive(Debug)]
-pub(super) struct Uptime(watch::Sender<State>);
+pub(super) struct Uptime(watch::Sender<UptimeState>);
 
 #[derive(Clone, Copy, Debug, Default)]
-struct State {
+struct UptimeState {
     stopped: bool,
     cut_off: bool,
     /// How often connections were broken.
@@ -22,7 +22,7 @@ struct State {
 
 impl Uptime {
     pub(super) fn new() -> Self {
-        Self(watch::Sender::new(State::default()))
+        Self(watch::Sender::new(UptimeState::default()))
     }
 
     /// Starts or stops the process; stopping breaks all connections.
@@ -63,20 +63,20 @@ impl Uptime {
     }
 
     /// A connection that is made now.
-    pub(super) fn connect(&self) -> Connection {
+    pub(super) fn connect(&self) -> ClientConnection {
         let state = self.0.subscribe();
         let breaks = state.borrow().breaks;
-        Connection { state, breaks }
+        ClientConnection { state, breaks }
     }
 }
 
 /// An open connection to the server.
-pub(super) struct Connection {
-    state: watch::Receiver<State>,
+pub(super) struct ClientConnection {
+    state: watch::Receiver<UptimeState>,
     breaks: u32,
 }
 
-impl Connection {
+impl ClientConnection {
     /// Returns when the connection breaks.
     pub(super) async fn broken(&mut self) {
         let breaks = self.breaks;

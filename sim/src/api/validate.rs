@@ -4,13 +4,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::Value;
 
-use super::field_type::Type;
-use super::request::Target;
+use super::field_type::FieldType;
+use super::request::RequestTarget;
 use super::schema;
-use crate::store::{ApiError, Cause, Resource, resources};
+use crate::store::{ApiError, ResourceType, StatusCause, resources};
 
 /// The body must be an object of the resource that the path names.
-pub(super) fn is_of(r: &Resource, object: &Value) -> Result<(), ApiError> {
+pub(super) fn is_of(r: &ResourceType, object: &Value) -> Result<(), ApiError> {
     if !object.is_object() {
         return Err(ApiError::bad_request("the body must be a JSON object"));
     }
@@ -37,7 +37,7 @@ pub(super) fn namespace_agrees(object: &Value, ns: &str) -> Result<(), ApiError>
 }
 
 /// A write can't move an object to another name, namespace or kind.
-pub(super) fn same_place(r: &Resource, target: &Target, new: &mut Value) -> Result<(), ApiError> {
+pub(super) fn same_place(r: &ResourceType, target: &RequestTarget, new: &mut Value) -> Result<(), ApiError> {
     if let Some(ns) = target.ns() {
         namespace_agrees(new, ns)?;
     }
@@ -45,7 +45,7 @@ pub(super) fn same_place(r: &Resource, target: &Target, new: &mut Value) -> Resu
     match new["metadata"].get("name").and_then(Value::as_str) {
         Some(given) if given != name => {
             let message = format!("Invalid value: {given:?}: field is immutable");
-            return Err(ApiError::invalid(r, name, &[Cause::new("FieldValueInvalid", "metadata.name", message)]));
+            return Err(ApiError::invalid(r, name, &[StatusCause::new("FieldValueInvalid", "metadata.name", message)]));
         }
         Some(_) | None => {}
     }
@@ -56,19 +56,20 @@ pub(super) fn same_place(r: &Resource, target: &Target, new: &mut Value) -> Resu
 }
 
 /// A patch can't give an object another uid. The server checks twice, and says so twice.
-pub(super) fn same_uid(r: &Resource, current: &Value, new: &Value) -> Result<(), ApiError> {
+pub(super) fn same_uid(r: &ResourceType, current: &Value, new: &Value) -> Result<(), ApiError> {
     match new["metadata"]["uid"].as_str().filter(|uid| !uid.is_empty() && current["metadata"]["uid"] != **uid) {
         None => Ok(()),
         Some(uid) => {
             let name = current["metadata"]["name"].as_str().unwrap_or_default();
-            let cause = Cause::new("FieldValueInvalid", "metadata.uid", format!("Invalid value: {uid:?}: field is immutable"));
+            let cause =
+                StatusCause::new("FieldValueInvalid", "metadata.uid", format!("Invalid value: {uid:?}: field is immutable"));
             Err(ApiError::invalid(r, name, &[cause.clone(), cause]))
         }
     }
 }
 
 /// The name of a new object must be a DNS subdomain.
-pub(super) fn new_name(r: &Resource, object: &Value) -> Result<(), ApiError> {
+pub(super) fn new_name(r: &ResourceType, object: &Value) -> Result<(), ApiError> {
     const RULE: &str = "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must \
         start and end with an alphanumeric character";
     let name = object["metadata"]["name"].as_str().unwrap_or_default();
@@ -83,32 +84,32 @@ pub(super) fn new_name(r: &Resource, object: &Value) -> Result<(), ApiError> {
     Err(ApiError::invalid(
         r,
         name,
-        &[Cause::new("FieldValueInvalid", "metadata.name", format!("Invalid value: {name:?}: {RULE}"))],
+        &[StatusCause::new("FieldValueInvalid", "metadata.name", format!("Invalid value: {name:?}: {RULE}"))],
     ))
 }
 
 /// Fields of built-in resources; those of custom ones are in the schema.
-const TYPES: &[(&Resource, &str, Type)] = &[
-    (&resources::NODES, "spec.unschedulable", Type::Bool),
-    (&resources::NODES, "spec.taints", Type::List),
-    (&resources::DEPLOYMENTS, "spec.replicas", Type::Count),
-    (&resources::DEPLOYMENTS, "spec.paused", Type::Bool),
-    (&resources::STATEFULSETS, "spec.replicas", Type::Count),
-    (&resources::REPLICASETS, "spec.replicas", Type::Count),
-    (&resources::PDBS, "spec.minAvailable", Type::IntOrText),
-    (&resources::PDBS, "spec.maxUnavailable", Type::IntOrText),
-    (&resources::CONFIGMAPS, "data", Type::Object),
-    (&resources::SECRETS, "data", Type::Object),
-    (&resources::SECRETS, "type", Type::Text),
-    (&resources::LEASES, "spec.holderIdentity", Type::Text),
-    (&resources::LEASES, "spec.leaseDurationSeconds", Type::Integer),
-    (&resources::LEASES, "spec.leaseTransitions", Type::Integer),
-    (&resources::LEASES, "spec.acquireTime", Type::MicroTime),
-    (&resources::LEASES, "spec.renewTime", Type::MicroTime),
+const TYPES: &[(&ResourceType, &str, FieldType)] = &[
+    (&resources::NODES, "spec.unschedulable", FieldType::Bool),
+    (&resources::NODES, "spec.taints", FieldType::List),
+    (&resources::DEPLOYMENTS, "spec.replicas", FieldType::Count),
+    (&resources::DEPLOYMENTS, "spec.paused", FieldType::Bool),
+    (&resources::STATEFULSETS, "spec.replicas", FieldType::Count),
+    (&resources::REPLICASETS, "spec.replicas", FieldType::Count),
+    (&resources::PDBS, "spec.minAvailable", FieldType::IntOrText),
+    (&resources::PDBS, "spec.maxUnavailable", FieldType::IntOrText),
+    (&resources::CONFIGMAPS, "data", FieldType::Object),
+    (&resources::SECRETS, "data", FieldType::Object),
+    (&resources::SECRETS, "type", FieldType::Text),
+    (&resources::LEASES, "spec.holderIdentity", FieldType::Text),
+    (&resources::LEASES, "spec.leaseDurationSeconds", FieldType::Integer),
+    (&resources::LEASES, "spec.leaseTransitions", FieldType::Integer),
+    (&resources::LEASES, "spec.acquireTime", FieldType::MicroTime),
+    (&resources::LEASES, "spec.renewTime", FieldType::MicroTime),
 ];
 
 /// Types of known fields, metadata, and the rules of single resources.
-pub(crate) fn object(r: &Resource, object: &Value) -> Result<(), ApiError> {
+pub(crate) fn object(r: &ResourceType, object: &Value) -> Result<(), ApiError> {
     let name = object["metadata"]["name"].as_str().unwrap_or_default();
     let mut causes = Vec::new();
     for key in ["labels", "annotations"] {
@@ -140,19 +141,19 @@ pub(crate) fn object(r: &Resource, object: &Value) -> Result<(), ApiError> {
 }
 
 /// A body that is no object of the resource.
-pub(super) fn undecodable(r: &Resource, why: &str) -> ApiError {
+pub(super) fn undecodable(r: &ResourceType, why: &str) -> ApiError {
     ApiError::bad_request(format!("{} in version {:?} cannot be handled as a {}: {why}", r.kind, r.version, r.kind))
 }
 
-fn texts(field: &str, map: &Value, causes: &mut Vec<Cause>) {
+fn texts(field: &str, map: &Value, causes: &mut Vec<StatusCause>) {
     let Some(map) = map.as_object() else {
-        causes.extend(Type::Object.refuse(field, map));
+        causes.extend(FieldType::Object.refuse(field, map));
         return;
     };
-    causes.extend(map.iter().filter_map(|(key, value)| Type::Text.refuse(&format!("{field}.{key}"), value)));
+    causes.extend(map.iter().filter_map(|(key, value)| FieldType::Text.refuse(&format!("{field}.{key}"), value)));
 }
 
-fn label_syntax(object: &Value) -> Option<Cause> {
+fn label_syntax(object: &Value) -> Option<StatusCause> {
     const RULE: &str = "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must start \
         and end with an alphanumeric character";
     let bad = |value: &&str| {
@@ -163,21 +164,21 @@ fn label_syntax(object: &Value) -> Option<Cause> {
     };
     let labels = object["metadata"]["labels"].as_object()?;
     let value = labels.values().filter_map(Value::as_str).find(bad)?;
-    Some(Cause::new("FieldValueInvalid", "metadata.labels", format!("Invalid value: {value:?}: {RULE}")))
+    Some(StatusCause::new("FieldValueInvalid", "metadata.labels", format!("Invalid value: {value:?}: {RULE}")))
 }
 
-fn desired_update(r: &Resource, object: &Value) -> Option<Cause> {
+fn desired_update(r: &ResourceType, object: &Value) -> Option<StatusCause> {
     let update = object.pointer("/spec/desiredUpdate").filter(|u| *r == resources::CLUSTERVERSIONS && u.is_object())?;
     let stated = |key: &str| update[key].as_str().is_some_and(|v| !v.is_empty());
     let message = "Invalid value: \"object\": one of version and image must be set";
-    (!stated("version") && !stated("image")).then(|| Cause::new("FieldValueInvalid", "spec.desiredUpdate", message))
+    (!stated("version") && !stated("image")).then(|| StatusCause::new("FieldValueInvalid", "spec.desiredUpdate", message))
 }
 
-fn lease_numbers(r: &Resource, object: &Value) -> Vec<Cause> {
+fn lease_numbers(r: &ResourceType, object: &Value) -> Vec<StatusCause> {
     let spec = &object["spec"];
     let below = |field: &str, least: i64, rule: &str| {
         let value = spec[field].as_i64().filter(|value| *r == resources::LEASES && *value < least)?;
-        Some(Cause::new(
+        Some(StatusCause::new(
             "FieldValueInvalid",
             format!("spec.{field}"),
             format!("Invalid value: {value}: must be greater than {rule}"),
@@ -195,12 +196,12 @@ fn values(secret: &Value) -> impl Iterator<Item = (&String, &str)> {
 }
 
 /// The first value of a secret that is not base64, or no text at all.
-fn encoding(secret: &Value) -> Option<Cause> {
+fn encoding(secret: &Value) -> Option<StatusCause> {
     let illegal = |(key, value): (&String, &str)| {
         BASE64
             .decode(value)
             .err()
-            .map(|error| Cause::new("FieldValueInvalid", format!("data.{key}"), format!("illegal base64 data: {error}")))
+            .map(|error| StatusCause::new("FieldValueInvalid", format!("data.{key}"), format!("illegal base64 data: {error}")))
     };
     let mut other = Vec::new();
     if secret["data"].is_object() {
@@ -209,8 +210,8 @@ fn encoding(secret: &Value) -> Option<Cause> {
     other.into_iter().next().or_else(|| values(secret).find_map(illegal))
 }
 
-fn secret_size(r: &Resource, secret: &Value) -> Option<Cause> {
+fn secret_size(r: &ResourceType, secret: &Value) -> Option<StatusCause> {
     let bytes: usize = values(secret).map(|(_, value)| value.len() / 4 * 3).sum();
     let message = format!("Too long: must have at most {MAX_SECRET_BYTES} bytes");
-    (*r == resources::SECRETS && bytes > MAX_SECRET_BYTES).then(|| Cause::new("FieldValueTooLong", "data", message))
+    (*r == resources::SECRETS && bytes > MAX_SECRET_BYTES).then(|| StatusCause::new("FieldValueTooLong", "data", message))
 }

@@ -17,9 +17,9 @@ use super::read;
 use super::request::ApiRequest;
 use super::selector::Selector;
 use super::table::{render_one, table};
-use super::uptime::Connection;
+use super::uptime::ClientConnection;
 use crate::audit::WatchGuard;
-use crate::store::{ApiError, Cause, Change, ChangeKind, Resource, Store};
+use crate::store::{ApiError, ChangeKind, ResourceType, StatusCause, Store, StoreChange};
 
 /// How long a watch lasts when the client does not say; the real server draws 30 to 60 minutes.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(45 * 60);
@@ -29,52 +29,52 @@ const BOOKMARK_EVERY: TimeDelta = TimeDelta::minutes(1);
 const BATCH: usize = 512;
 
 /// One open watch.
-pub(super) struct Watch {
+pub(super) struct WatchStream {
     store: Store,
-    resource: &'static Resource,
+    resource: &'static ResourceType,
     namespace: Option<String>,
     selector: Selector,
     accept: Accept,
     /// Everything up to this resourceVersion was looked at.
     cursor: u64,
     /// The newest resourceVersion that the client knows.
-    told: u64,
-    news: watch::Receiver<u64>,
+    sent_revision: u64,
+    revisions: watch::Receiver<u64>,
     queue: VecDeque<Bytes>,
-    state: State,
+    state: WatchPhase,
     bookmark_at: Option<DateTime<Utc>>,
     deadline: Instant,
-    limits: Limits,
+    limits: WatchLimits,
     headed: bool,
     _open: WatchGuard,
 }
 
 /// What ends a watch before its time.
-pub(super) struct Limits {
+pub(super) struct WatchLimits {
     /// Events after which the connection breaks.
     pub(super) drop_after: Option<u64>,
     /// A scripted outage that breaks every connection.
     pub(super) outage_at: Option<DateTime<Utc>>,
     /// What it comes over.
-    pub(super) connection: Connection,
+    pub(super) connection: ClientConnection,
     /// Whether to tell the client at once that its resourceVersion is too old.
     pub(super) expired: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
+enum WatchPhase {
     Open,
     Closing,
     Broken,
 }
 
-impl Watch {
-    pub(super) fn open(store: &Store, request: &ApiRequest, limits: Limits, open: WatchGuard) -> Result<Self, ApiError> {
+impl WatchStream {
+    pub(super) fn open(store: &Store, request: &ApiRequest, limits: WatchLimits, open: WatchGuard) -> Result<Self, ApiError> {
         let query = &request.query;
         let initial = query.get("sendInitialEvents").map(|v| v == "true");
         if initial.is_some() && query.get("resourceVersionMatch") != Some("NotOlderThan") {
             let message = "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan";
-            let cause = Cause::new("FieldValueForbidden", "resourceVersionMatch", format!("Forbidden: {message}"));
+            let cause = StatusCause::new("FieldValueForbidden", "resourceVersionMatch", format!("Forbidden: {message}"));
             return Err(
                 ApiError::new(422, "Invalid", format!("ListOptions.meta.k8s.io \"\" is invalid: {message}")).because(&[cause])
             );
@@ -89,10 +89,10 @@ impl Watch {
             selector: read::selector(request)?,
             accept: request.accept,
             cursor: revision.unwrap_or_default(),
-            told: revision.unwrap_or_default(),
-            news: store.changes(),
+            sent_revision: revision.unwrap_or_default(),
+            revisions: store.changes(),
             queue: VecDeque::new(),
-            state: State::Open,
+            state: WatchPhase::Open,
             bookmark_at: bookmarks.then(|| store.clock().now() + BOOKMARK_EVERY),
             deadline: Instant::now() + timeout,
             limits,
@@ -106,7 +106,7 @@ impl Watch {
             watch.start_with_everything(bookmarks && initial == Some(true))?;
         } else if revision.is_none() {
             watch.cursor = store.revision();
-            watch.told = watch.cursor;
+            watch.sent_revision = watch.cursor;
         }
         Ok(watch)
     }
@@ -119,7 +119,7 @@ impl Watch {
         loop {
             if let Some(event) = self.queue.pop_front() {
                 match &mut self.limits.drop_after {
-                    Some(0) => self.state = State::Broken,
+                    Some(0) => self.state = WatchPhase::Broken,
                     Some(left) => {
                         *left -= 1;
                         return Some((Ok(event), self));
@@ -128,16 +128,16 @@ impl Watch {
                 }
             }
             match self.state {
-                State::Broken => {
+                WatchPhase::Broken => {
                     self.queue.clear();
                     self.limits.drop_after = None;
-                    self.state = State::Closing;
+                    self.state = WatchPhase::Closing;
                     return Some((Err(io::Error::new(io::ErrorKind::ConnectionReset, "the watch was cut off")), self));
                 }
-                State::Closing => return None,
-                State::Open => {}
+                WatchPhase::Closing => return None,
+                WatchPhase::Open => {}
             }
-            self.news.borrow_and_update();
+            self.revisions.borrow_and_update();
             if !self.read_on() {
                 self.rest().await;
             }
@@ -162,7 +162,7 @@ impl Watch {
         !changes.is_empty()
     }
 
-    fn pass_on(&mut self, change: &Change) {
+    fn pass_on(&mut self, change: &StoreChange) {
         let here = self.namespace.as_deref().is_none_or(|ns| change.object["metadata"]["namespace"] == ns);
         if !here {
             return;
@@ -181,7 +181,7 @@ impl Watch {
             }
             (false, false) => return,
         }
-        self.told = change.revision;
+        self.sent_revision = change.revision;
     }
 
     /// Waits for a write, the next bookmark or an end.
@@ -197,16 +197,16 @@ impl Watch {
             }
         };
         // A bookmark that says nothing new would only keep virtual time busy.
-        let bookmark_at = self.bookmark_at.filter(|_| self.cursor > self.told);
+        let bookmark_at = self.bookmark_at.filter(|_| self.cursor > self.sent_revision);
         let state = tokio::select! {
-            alive = self.news.changed() => if alive.is_err() { State::Closing } else { State::Open },
-            () = until(bookmark_at) => State::Open,
-            () = tokio::time::sleep_until(self.deadline) => State::Closing,
-            () = until(self.limits.outage_at) => State::Broken,
-            () = self.limits.connection.broken() => State::Broken,
+            alive = self.revisions.changed() => if alive.is_err() { WatchPhase::Closing } else { WatchPhase::Open },
+            () = until(bookmark_at) => WatchPhase::Open,
+            () = tokio::time::sleep_until(self.deadline) => WatchPhase::Closing,
+            () = until(self.limits.outage_at) => WatchPhase::Broken,
+            () = self.limits.connection.broken() => WatchPhase::Broken,
         };
         self.state = state;
-        if state == State::Open && bookmark_at.is_some_and(|at| clock.now() >= at) {
+        if state == WatchPhase::Open && bookmark_at.is_some_and(|at| clock.now() >= at) {
             self.bookmark(false);
         }
     }
@@ -214,7 +214,7 @@ impl Watch {
     fn start_with_everything(&mut self, announce_end: bool) -> Result<(), ApiError> {
         let (revision, objects) = self.store.snapshot(self.resource, self.namespace.as_deref(), None)?;
         self.cursor = revision;
-        self.told = revision;
+        self.sent_revision = revision;
         for object in objects.iter().filter(|o| self.selector.matches(o)).cloned().collect::<Vec<_>>() {
             self.send("ADDED", &object);
         }
@@ -231,14 +231,14 @@ impl Watch {
         }
         let object = json!({ "kind": self.resource.kind, "apiVersion": self.resource.api_version(), "metadata": meta });
         self.send("BOOKMARK", &Arc::new(object));
-        self.told = self.cursor;
+        self.sent_revision = self.cursor;
         self.bookmark_at = Some(self.store.clock().now() + BOOKMARK_EVERY);
     }
 
     fn fail(&mut self, error: &ApiError) {
         let event = json!({ "type": "ERROR", "object": error.to_status() });
         self.queue.push_back(line(&event));
-        self.state = State::Closing;
+        self.state = WatchPhase::Closing;
     }
 
     fn send(&mut self, kind: &str, object: &Arc<Value>) {
@@ -254,7 +254,7 @@ impl Watch {
             }
             Accept::Object | Accept::Metadata => render_one(self.resource, self.accept, object, now),
         };
-        self.queue.push_back(line(&Event { kind, object: &rendered }));
+        self.queue.push_back(line(&WatchLine { kind, object: &rendered }));
     }
 
     fn row(&self, rows: RowObject, object: &Arc<Value>, now: DateTime<Utc>) -> Value {
@@ -264,7 +264,7 @@ impl Watch {
 }
 
 #[derive(serde::Serialize)]
-struct Event<'a> {
+struct WatchLine<'a> {
     #[serde(rename = "type")]
     kind: &'a str,
     object: &'a Value,

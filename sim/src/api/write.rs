@@ -8,7 +8,9 @@ use super::request::{ApiRequest, Verb};
 use super::table::render_one;
 use super::{defaults, read, scale, schema, unknown, validate};
 use crate::clock::rfc3339;
-use crate::store::{ApiError, Cause, Deleted, Edit, Outcome, Preconditions, Removal, Resource, Scope, Store, resources};
+use crate::store::{
+    ApiError, Deleted, Edit, Preconditions, Removal, ResourceType, Scope, StatusCause, Store, WriteOutcome, resources,
+};
 
 pub(super) fn create(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError> {
     let (target, r) = (&request.target, request.target.resource);
@@ -30,7 +32,7 @@ pub(super) fn create(store: &Store, request: &ApiRequest) -> Result<Reply, ApiEr
     validate::new_name(r, &object)?;
     defaults::fill(r, &mut object);
     let unknown = schema::prune(r, &mut object, None);
-    unknown::judge(request, &object, &unknown)?;
+    unknown::evaluate(request, &object, &unknown)?;
     validate::object(r, &object)?;
     if r.status {
         object.as_object_mut().map(|object| object.remove("status"));
@@ -54,7 +56,7 @@ pub(super) fn update(store: &Store, request: &ApiRequest) -> Result<Reply, ApiEr
             return Err(ApiError::bad_request(message));
         }
         if r.custom && body["metadata"]["resourceVersion"].as_str().unwrap_or_default().is_empty() {
-            let cause = Cause::new(
+            let cause = StatusCause::new(
                 "FieldValueInvalid",
                 "metadata.resourceVersion",
                 "Invalid value: 0x0: must be specified for an update",
@@ -81,7 +83,7 @@ pub(super) fn patch(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErr
     let sub = request.target.subresource.as_deref();
     if kind == PatchKind::Apply {
         if request.query.get("fieldManager").is_none() {
-            let cause = Cause::new("FieldValueRequired", "fieldManager", "Required value: is required for apply patch");
+            let cause = StatusCause::new("FieldValueRequired", "fieldManager", "Required value: is required for apply patch");
             return Err(ApiError::invalid_options("PatchOptions", &cause));
         }
         validate::is_of(r, &body)?;
@@ -149,7 +151,7 @@ fn write(
         validate::same_place(r, target, &mut new)?;
         defaults::fill(r, &mut new);
         unknown = schema::prune(r, &mut new, current);
-        unknown::judge(request, &new, &unknown)?;
+        unknown::evaluate(request, &new, &unknown)?;
         if let Some(current) = current.filter(|_| request.verb == Verb::Patch && !is_apply) {
             validate::same_uid(r, current, &new)?;
         }
@@ -159,7 +161,7 @@ fn write(
         }
         Ok(new)
     })?;
-    let code = if outcome == Outcome::Created { 201 } else { 200 };
+    let code = if outcome == WriteOutcome::Created { 201 } else { 200 };
     if target.subresource.as_deref() == Some("scale") {
         return Ok(reply::json(code, &scale::of(r, &object)));
     }
@@ -219,7 +221,7 @@ pub(super) fn removal(request: &ApiRequest, options: Option<&Value>) -> Result<R
     })
 }
 
-fn deletion_details(r: &Resource, object: &Value) -> Value {
+fn deletion_details(r: &ResourceType, object: &Value) -> Value {
     let mut details = json!({ "name": object["metadata"]["name"], "kind": r.plural, "uid": object["metadata"]["uid"] });
     if !r.group.is_empty() {
         details["group"] = json!(r.group);
@@ -237,7 +239,7 @@ fn empty_namespace(store: &Store, ns: &str, how: &Removal) -> Result<(), ApiErro
             store.delete_with(r, Some(ns), object["metadata"]["name"].as_str().unwrap_or_default(), &now)?;
         }
     }
-    let is_kept = |r: &&&Resource| store.snapshot(r, Some(ns), None).is_ok_and(|(_, objects)| !objects.is_empty());
+    let is_kept = |r: &&&ResourceType| store.snapshot(r, Some(ns), None).is_ok_and(|(_, objects)| !objects.is_empty());
     if resources::ALL.iter().filter(|r| r.namespaced).any(|r| is_kept(&r)) {
         store.modify(&resources::NAMESPACES, None, ns, |namespace| {
             namespace["spec"]["finalizers"] = json!(["kubernetes"]);

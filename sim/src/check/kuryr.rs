@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::Violation;
-use crate::openstack::{CloudObject, Kind, OpenStack, Owner};
+use crate::openstack::{CloudKind, CloudObject, CloudOwner, OpenStack};
 use crate::world::json::text;
 
 /// What was in the cloud before the maintenance began.
@@ -27,7 +27,7 @@ impl CloudBaseline {
     /// only those. A floating IP may leave a port of Kuryr's. What the cloud controller has made since must not have been deleted.
     pub fn check_others(&self, cloud: &OpenStack) -> Vec<Violation> {
         let now = Self::of(cloud);
-        let others = self.objects.values().filter(|object| object.owner != Some(Owner::Kuryr));
+        let others = self.objects.values().filter(|object| object.owner != Some(CloudOwner::Kuryr));
         let mut broken: Vec<String> = others.filter_map(|then| self.differs(then, now.objects.get(&then.id))).collect();
         let state = cloud.lock();
         let later = state.lost.iter().skip(self.lost).filter(|lost| self.is_new_or_kuryrs(&lost.id));
@@ -39,10 +39,12 @@ impl CloudBaseline {
     ///
     /// Floating IPs and rules in the machines' security groups may stay, and are not listed.
     pub fn left_of_kuryr(cloud: &OpenStack) -> Vec<String> {
-        let kuryrs =
-            cloud.objects().into_iter().filter(|object| object.owner == Some(Owner::Kuryr) && object.kind != Kind::FloatingIp);
+        let kuryrs = cloud
+            .objects()
+            .into_iter()
+            .filter(|object| object.owner == Some(CloudOwner::Kuryr) && object.kind != CloudKind::FloatingIp);
         let mut left: Vec<String> = kuryrs.map(|object| described(&object)).collect();
-        let trunks = cloud.objects().into_iter().filter(|o| o.kind == Kind::Trunk && o.owner == Some(Owner::Cluster));
+        let trunks = cloud.objects().into_iter().filter(|o| o.kind == CloudKind::Trunk && o.owner == Some(CloudOwner::Cluster));
         let with_subs = trunks.filter(|trunk| trunk.object["sub_ports"].as_array().is_some_and(|subs| !subs.is_empty()));
         left.extend(with_subs.map(|trunk| format!("sub-ports of {}", described(&trunk))));
         left
@@ -53,11 +55,11 @@ impl CloudBaseline {
             return Some(format!("{} of {:?} is gone", described(then), then.owner));
         };
         // A server of the cluster's own says when it was last rebooted.
-        let is_own_server = then.kind == Kind::Server && then.owner == Some(Owner::Cluster);
+        let is_own_server = then.kind == CloudKind::Server && then.owner == Some(CloudOwner::Cluster);
         if is_own_server
             || now.object == then.object
             || self.left_kuryrs_port_only(then, now)
-            || (then.owner == Some(Owner::Cluster) && self.lost_sub_ports_only(then, now))
+            || (then.owner == Some(CloudOwner::Cluster) && self.lost_sub_ports_only(then, now))
         {
             return None;
         }
@@ -65,18 +67,18 @@ impl CloudBaseline {
     }
 
     fn is_new_or_kuryrs(&self, id: &str) -> bool {
-        self.objects.get(id).is_none_or(|object| object.owner == Some(Owner::Kuryr))
+        self.objects.get(id).is_none_or(|object| object.owner == Some(CloudOwner::Kuryr))
     }
 
     fn left_kuryrs_port_only(&self, then: &CloudObject, now: &CloudObject) -> bool {
         let rest = |floating| without(floating, &["port_id", "router_id", "fixed_ip_address", "status"]);
-        then.kind == Kind::FloatingIp
+        then.kind == CloudKind::FloatingIp
             && self.is_new_or_kuryrs(text(&then.object, "/port_id"))
             && rest(&then.object) == rest(&now.object)
     }
 
     fn lost_sub_ports_only(&self, then: &CloudObject, now: &CloudObject) -> bool {
-        if then.kind != Kind::Trunk {
+        if then.kind != CloudKind::Trunk {
             return false;
         }
         let rest = |trunk| without(trunk, &["sub_ports", "updated_at", "revision_number", "status"]);
@@ -99,6 +101,6 @@ fn without(object: &Value, keys: &[&str]) -> Value {
 }
 
 fn described(object: &CloudObject) -> String {
-    let name = if object.kind == Kind::FloatingIp { "/floating_ip_address" } else { "/name" };
+    let name = if object.kind == CloudKind::FloatingIp { "/floating_ip_address" } else { "/name" };
     format!("{} {:?} ({})", object.kind.one(), text(&object.object, name), object.id)
 }

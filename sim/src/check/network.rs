@@ -2,19 +2,19 @@
 
 use serde_json::Value;
 
-use super::{Baseline, Violation, no_machine_deleted, no_node_remediated, rebooted};
+use super::{ClusterBaseline, Violation, no_machine_deleted, no_node_remediated, rebooted};
 use crate::sim::Sim;
 use crate::store::resources::{DAEMONSETS, NAMESPACES, NETWORKS_CONFIG, NETWORKS_OPERATOR, NODES};
 use crate::world::json::{condition_is, has_annotation, name, node_ready, text};
 use crate::world::network::{CLUSTER, IN_PROGRESS, LIVE_ANNOTATION};
-use crate::world::shape::NetworkPlugin;
+use crate::world::shape::CniPlugin;
 
 /// Offline: one rollout, and one reboot to take the new plugin. Live: two rollouts.
 const REBOOTS: usize = 2;
 
-impl Baseline {
+impl ClusterBaseline {
     /// Everything that a migration to this plugin must have kept and done.
-    pub fn check_migration(&self, sim: &Sim, to: NetworkPlugin) -> Vec<Violation> {
+    pub fn check_migration(&self, sim: &Sim, to: CniPlugin) -> Vec<Violation> {
         let (store, ledger) = (sim.store(), sim.ledger());
         let mut found = vec![];
         let config = store.get(&NETWORKS_CONFIG, None, CLUSTER).map_or(Value::Null, |config| (*config).clone());
@@ -36,7 +36,7 @@ impl Baseline {
         for node in &ledger.boots_without_bridge {
             found.push(Violation(format!("node {node} booted without br-ex under OVN-Kubernetes and had no pod network")));
         }
-        for plugin in NetworkPlugin::ALL.into_iter().filter(|plugin| *plugin != to) {
+        for plugin in CniPlugin::ALL.into_iter().filter(|plugin| *plugin != to) {
             let (namespace, set) = plugin.daemon_set();
             if store.get(&DAEMONSETS, Some(namespace), set).is_some() || store.get(&NAMESPACES, None, namespace).is_some() {
                 found.push(Violation(format!("{} is still there", plugin.name())));
@@ -46,7 +46,7 @@ impl Baseline {
         found.extend(silent.map(|node| Violation(format!("node {} is not ready", name(&node)))));
         let nodes = self.control_plane.iter().chain(&self.workers).collect();
         found.extend(rebooted(&ledger.reboots, &nodes, REBOOTS..=REBOOTS));
-        found.extend(self.check_given_back(sim));
+        found.extend(self.check_reverted(sim));
         found.extend(no_machine_deleted(&ledger));
         found.extend(no_node_remediated(&ledger));
         found

@@ -3,11 +3,11 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use super::mirror::News;
-use super::{Controller, Cx, minutes};
+use super::informer::ChangeSet;
+use super::{Controller, ReconcileContext, minutes};
 use crate::rng::Rng;
 use crate::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, PODS};
-use crate::world::json::{Said, condition, name, set_condition, text};
+use crate::world::json::{ConditionValue, condition, name, set_condition, text};
 use crate::world::operators::ordinal_of;
 
 /// The last minor release whose operator takes it.
@@ -22,44 +22,44 @@ const DIRECTORY: &str = "/etc/kubernetes/cluster-backup";
 const TAKES: (f64, f64) = (2.0, 0.3);
 
 /// What the operator says before anybody asked for a backup.
-pub(crate) fn not_asked_yet() -> Said {
+pub(crate) fn not_asked_yet() -> ConditionValue {
     let message =
         "The etcd backup controller is starting, and will decide if recent backups are available or if a backup is required";
-    Said::new("Unknown", "ControllerStarted", message)
+    ConditionValue::new("Unknown", "ControllerStarted", message)
 }
 
 /// Takes the backup when a release was refused for lack of one.
-pub(super) struct Backup {
+pub(super) struct BackupController {
     rng: Rng,
     done_at: Option<DateTime<Utc>>,
 }
 
-impl Backup {
+impl BackupController {
     pub(super) fn new(rng: Rng) -> Self {
         Self { rng, done_at: None }
     }
 
     /// Starts the pod that takes it.
-    fn begin(&mut self, cx: &Cx<'_>, version: &str) -> Option<Said> {
+    fn begin(&mut self, cx: &ReconcileContext<'_>, version: &str) -> Option<ConditionValue> {
         let is_master = |node: &Value| !node["metadata"]["labels"]["node-role.kubernetes.io/master"].is_null();
-        let node = cx.mirror.nodes.values().find(|node| is_master(node))?;
+        let node = cx.informer.nodes.values().find(|node| is_master(node))?;
         cx.create(&PODS, pod(name(node), version, cx.now));
         self.done_at = Some(cx.now + minutes(self.rng.lognormal(TAKES.0, TAKES.1)).max(TimeDelta::seconds(20)));
         let message = format!("Upgrade backup pod created on node {}", name(node));
-        Some(Said::new("Unknown", "UpgradeBackupInProgress", message))
+        Some(ConditionValue::new("Unknown", "UpgradeBackupInProgress", message))
     }
 }
 
-impl Controller for Backup {
+impl Controller for BackupController {
     fn name(&self) -> &'static str {
         "backup"
     }
 
-    fn concerns(&self, news: &News) -> bool {
-        news.of(&CLUSTERVERSIONS)
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
+        change_set.of(&CLUSTERVERSIONS)
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         if let Some(at) = self.done_at.filter(|at| *at > cx.now) {
             return Some(at);
         }
@@ -69,11 +69,11 @@ impl Controller for Backup {
         if !is_asked_for || ordinal_of(cx.store, "etcd") > LAST {
             return None;
         }
-        let said = match cx.store.get(&PODS, Some(NAMESPACE), POD) {
+        let reported = match cx.store.get(&PODS, Some(NAMESPACE), POD) {
             Some(pod) => finish(cx, &pod),
             None => self.begin(cx, text(&version, "/status/desired/version"))?,
         };
-        cx.modify(&CLUSTEROPERATORS, None, "etcd", |o| set_condition(o, CONDITION, &said, cx.now));
+        cx.modify(&CLUSTEROPERATORS, None, "etcd", |o| set_condition(o, CONDITION, &reported, cx.now));
         self.done_at.filter(|at| *at > cx.now)
     }
 }
@@ -90,11 +90,11 @@ fn pod(node: &str, version: &str, now: DateTime<Utc>) -> Value {
 }
 
 /// Ends the pod, which stays, and says where the backup lies.
-fn finish(cx: &Cx<'_>, pod: &Value) -> Said {
+fn finish(cx: &ReconcileContext<'_>, pod: &Value) -> ConditionValue {
     cx.modify(&PODS, Some(NAMESPACE), POD, |p| p["status"]["phase"] = json!("Succeeded"));
     let (node, directory) = (text(pod, "/spec/nodeName"), text(pod, "/spec/containers/0/env/0/value"));
     let version =
         directory.trim_start_matches(DIRECTORY).trim_start_matches("/upgrade-backup-").split('-').next().unwrap_or_default();
     let message = format!("UpgradeBackup for {version} is located at path {directory} on node {node:?}");
-    Said::new("True", "UpgradeBackupSuccessful", message)
+    ConditionValue::new("True", "UpgradeBackupSuccessful", message)
 }

@@ -6,33 +6,33 @@ use std::sync::Arc;
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
-use super::mirror::{News, Pod};
-use super::{Controller, Cx};
+use super::informer::{CachedPod, ChangeSet};
+use super::{Controller, ReconcileContext};
 use crate::store::resources::{PDBS, POSTGRESQLCLUSTERS, REPLICASETS, STATEFULSETS};
-use crate::world::json::{Said, name, namespace, selects, set_condition};
+use crate::world::json::{ConditionValue, name, namespace, selects, set_condition};
 
 /// The reason of a budget whose pods can't be counted.
 pub(crate) const SYNC_FAILED: &str = "SyncFailed";
 
 /// The controller that keeps the status of every budget.
 #[derive(Default)]
-pub(super) struct Budgets {
+pub(super) struct BudgetController {
     /// Whether every budget was looked at once.
     has_looked: bool,
 }
 
-impl Controller for Budgets {
+impl Controller for BudgetController {
     fn name(&self) -> &'static str {
         "budgets"
     }
 
-    fn concerns(&self, news: &News) -> bool {
-        !news.pods.is_empty() || news.of(&PDBS) || news.of(&REPLICASETS)
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
+        !change_set.pods.is_empty() || change_set.of(&PDBS) || change_set.of(&REPLICASETS)
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
-        let sets = cx.news.keys(&PDBS).chain(cx.news.keys(&REPLICASETS));
-        let touched: BTreeSet<&str> = cx.news.pods.iter().chain(sets).map(|(ns, _)| ns.as_str()).collect();
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
+        let sets = cx.change_set.keys(&PDBS).chain(cx.change_set.keys(&REPLICASETS));
+        let touched: BTreeSet<&str> = cx.change_set.pods.iter().chain(sets).map(|(ns, _)| ns.as_str()).collect();
         let budgets: Vec<Arc<Value>> = if std::mem::replace(&mut self.has_looked, true) {
             touched.into_iter().flat_map(|ns| cx.store.list_in(&PDBS, ns)).collect()
         } else {
@@ -41,8 +41,8 @@ impl Controller for Budgets {
         for budget in &budgets {
             let ns = namespace(budget);
             let selector = &budget["spec"]["selector"];
-            let pods: Vec<&Pod> = cx
-                .mirror
+            let pods: Vec<&CachedPod> = cx
+                .informer
                 .pods_in(ns)
                 .map(|(_, pod)| pod)
                 .filter(|p| selects(selector, &p.object["metadata"]["labels"]))
@@ -62,7 +62,7 @@ impl Controller for Budgets {
 ///
 /// A whole `minAvailable` needs no more than the pods that are there. For all else their controllers are asked how many they make;
 /// pods without a controller don't count then.
-fn expected(cx: &Cx<'_>, ns: &str, spec: &Value, pods: &[&Pod]) -> Result<usize, String> {
+fn expected(cx: &ReconcileContext<'_>, ns: &str, spec: &Value, pods: &[&CachedPod]) -> Result<usize, String> {
     if spec["maxUnavailable"].is_null() && !spec["minAvailable"].is_string() {
         return Ok(pods.len());
     }
@@ -76,7 +76,7 @@ fn expected(cx: &Cx<'_>, ns: &str, spec: &Value, pods: &[&Pod]) -> Result<usize,
 }
 
 /// How many pods a controller makes.
-fn scale(cx: &Cx<'_>, ns: &str, kind: &str, owner: &str) -> Result<usize, String> {
+fn scale(cx: &ReconcileContext<'_>, ns: &str, kind: &str, owner: &str) -> Result<usize, String> {
     let (resource, replicas) = match kind {
         "ReplicaSet" => (&REPLICASETS, "/spec/replicas"),
         "StatefulSet" => (&STATEFULSETS, "/spec/replicas"),
@@ -90,7 +90,7 @@ fn scale(cx: &Cx<'_>, ns: &str, kind: &str, owner: &str) -> Result<usize, String
 /// Writes that the pods can't be counted, so that none may be evicted.
 fn fail(budget: &mut Value, why: &str, now: DateTime<Utc>) {
     budget["status"]["disruptionsAllowed"] = json!(0);
-    set_condition(budget, "DisruptionAllowed", &Said::new("False", SYNC_FAILED, why), now);
+    set_condition(budget, "DisruptionAllowed", &ConditionValue::new("False", SYNC_FAILED, why), now);
 }
 
 /// Writes the status of a budget when `expected` pods should be there and `healthy` are.
@@ -103,7 +103,7 @@ pub(crate) fn apply(budget: &mut Value, expected: usize, healthy: usize, now: Da
     *status = json!({ "conditions": status["conditions"], "currentHealthy": healthy, "desiredHealthy": desired,
         "disruptionsAllowed": allowed, "expectedPods": expected, "observedGeneration": generation });
     let (word, reason) = if allowed > 0 { ("True", "SufficientPods") } else { ("False", "InsufficientPods") };
-    set_condition(budget, "DisruptionAllowed", &Said::new(word, reason, ""), now);
+    set_condition(budget, "DisruptionAllowed", &ConditionValue::new(word, reason, ""), now);
     if let Some(condition) = budget["status"]["conditions"].as_array_mut().and_then(|c| c.first_mut()) {
         condition["message"] = json!("");
     }
@@ -112,7 +112,7 @@ pub(crate) fn apply(budget: &mut Value, expected: usize, healthy: usize, now: Da
 fn desired_healthy(spec: &Value, expected: usize) -> usize {
     match (&spec["minAvailable"], &spec["maxUnavailable"]) {
         (Value::Null, Value::Null) => expected.saturating_sub(1),
-        (Value::Null, most) => expected.saturating_sub(scaled(most, expected)),
+        (Value::Null, max) => expected.saturating_sub(scaled(max, expected)),
         (least, _) => scaled(least, expected),
     }
 }

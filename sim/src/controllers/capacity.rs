@@ -29,14 +29,14 @@ impl Amount {
 
 /// The pods of a node, added up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Load {
+pub(super) struct NodeLoad {
     /// What they ask for.
     pub(super) requested: Amount,
     /// How many there are.
     pub(super) pods: u64,
 }
 
-impl Load {
+impl NodeLoad {
     /// Counts one more pod.
     pub(super) fn add(&mut self, requests: Amount) {
         self.requested = self.requested.plus(requests);

@@ -7,40 +7,40 @@ use std::sync::Arc;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use super::hosts::Host;
-use super::mirror::{News, Pod, PodKey};
-use super::{Controller, Cx, earlier};
+use super::hosts::SimHost;
+use super::informer::{CachedPod, ChangeSet, PodKey};
+use super::{Controller, ReconcileContext, earlier};
 use crate::clock::rfc3339;
 use crate::kube_ovn::disks::Disks;
 use crate::kube_ovn::objects::{CENTRAL, DATABASES};
-use crate::kube_ovn::{Backend, Database, Health, KubeOvn, Member};
+use crate::kube_ovn::{Backend, Health, KubeOvn, Member, OvnDb};
 use crate::store::resources::PODS;
 use crate::world::json::{label, text};
 use crate::world::nodes::address_of;
 use crate::world::workloads::mark_ready;
 
 /// How often a container is looked at while something goes on; a real readiness probe is slower.
-const LOOKS_EVERY: TimeDelta = TimeDelta::seconds(2);
+const POLL_INTERVAL: TimeDelta = TimeDelta::seconds(2);
 /// How often one is probed that is as it should be.
-const PROBES_EVERY: TimeDelta = TimeDelta::seconds(15);
+const PROBE_INTERVAL: TimeDelta = TimeDelta::seconds(15);
 /// How long a probe must fail before a pod that was ready is not: three times in a row.
 const FAILS_FOR: TimeDelta = TimeDelta::seconds(45);
 /// How long a kubelet waits before it starts a container again: twice as long each time.
 const FIRST_BACK_OFF: TimeDelta = TimeDelta::seconds(10);
 /// The longest it waits.
-const LONGEST_BACK_OFF: TimeDelta = TimeDelta::seconds(300);
+const MAX_BACK_OFF: TimeDelta = TimeDelta::seconds(300);
 
 /// The containers of ovn-central.
-pub(super) struct Central {
+pub(super) struct CentralController {
     backend: Arc<dyn Backend>,
     disks: Arc<Disks>,
     version: String,
     namespace: String,
-    containers: BTreeMap<PodKey, Container>,
+    containers: BTreeMap<PodKey, CentralContainer>,
 }
 
 /// One container.
-struct Container {
+struct CentralContainer {
     member: Member,
     restarts: u64,
     /// When it is started again.
@@ -54,13 +54,13 @@ struct Container {
     is_off: bool,
 }
 
-impl Container {
+impl CentralContainer {
     fn new(member: Member, ready: bool) -> Self {
         Self { member, restarts: 0, back_at: None, suspended: false, ready, failing: None, is_off: false }
     }
 }
 
-impl Central {
+impl CentralController {
     pub(super) fn new(kube_ovn: &KubeOvn) -> Self {
         Self {
             backend: Arc::clone(&kube_ovn.backend),
@@ -72,8 +72,8 @@ impl Central {
     }
 
     /// What a pod's container is started with; none if its environment tells nothing.
-    fn member(&self, cx: &Cx<'_>, key: &PodKey, pod: &Pod) -> Option<Member> {
-        let node = cx.mirror.nodes.get(&pod.node)?;
+    fn member(&self, cx: &ReconcileContext<'_>, key: &PodKey, pod: &CachedPod) -> Option<Member> {
+        let node = cx.informer.nodes.get(&pod.node)?;
         Some(Member {
             pod: key.1.clone(),
             node: pod.node.clone(),
@@ -85,9 +85,9 @@ impl Central {
     }
 
     /// Starts the containers of new pods, and ends those of pods that go.
-    fn follow_pods(&mut self, cx: &Cx<'_>) {
+    fn follow_pods(&mut self, cx: &ReconcileContext<'_>) {
         let wanted: BTreeSet<PodKey> = cx
-            .mirror
+            .informer
             .pods_in(&self.namespace)
             .filter(|(_, pod)| is_central(&pod.object) && !pod.terminating && pod.object["status"]["phase"] == "Running")
             .map(|(key, _)| key.clone())
@@ -98,22 +98,22 @@ impl Central {
             self.backend.stop(&key.1);
         }
         for key in wanted.into_iter().filter(|key| !self.containers.contains_key(key)).collect::<Vec<_>>() {
-            let Some(pod) = cx.mirror.pod(&key) else { continue };
+            let Some(pod) = cx.informer.pod(&key) else { continue };
             let (Some(member), ready) = (self.member(cx, &key, pod), pod.ready) else { continue };
             self.backend.start(member.clone());
-            self.containers.insert(key, Container::new(member, ready));
+            self.containers.insert(key, CentralContainer::new(member, ready));
         }
     }
 
     /// Lets containers stand still where a kubelet is silent, and end where a node is off.
-    fn follow_hosts(&mut self, cx: &Cx<'_>) {
+    fn follow_hosts(&mut self, cx: &ReconcileContext<'_>) {
         for container in self.containers.values_mut() {
             let host = cx.shared.hosts.get(&container.member.node);
-            let off = matches!(host, Some(Host::Down(outage)) if outage.is_off());
-            let silent = matches!(host, Some(Host::Down(outage)) if !outage.is_off());
+            let off = matches!(host, Some(SimHost::Down(outage)) if outage.is_off());
+            let silent = matches!(host, Some(SimHost::Down(outage)) if !outage.is_off());
             if off && !container.is_off {
-                if matches!(host, Some(Host::Down(outage)) if outage.is_unpowered()) {
-                    for database in Database::BOTH {
+                if matches!(host, Some(SimHost::Down(outage)) if outage.is_unpowered()) {
+                    for database in OvnDb::BOTH {
                         self.backend.crash(&container.member.pod, database);
                     }
                 }
@@ -131,7 +131,7 @@ impl Central {
     }
 
     /// Carries how a container is to its pod; says when to look again.
-    fn probe(&mut self, cx: &Cx<'_>, key: &PodKey) -> Option<DateTime<Utc>> {
+    fn probe(&mut self, cx: &ReconcileContext<'_>, key: &PodKey) -> Option<DateTime<Utc>> {
         let container = self.containers.get_mut(key)?;
         if container.is_off || container.suspended {
             return None;
@@ -146,37 +146,38 @@ impl Central {
         match self.backend.health(&key.1) {
             Health::Ready => {
                 (container.ready, container.failing) = (true, None);
-                show(cx, key, &Shown { ready: true, restarts: container.restarts, ended: None });
-                Some(cx.now + PROBES_EVERY)
+                show(cx, key, &ContainerReport { ready: true, restarts: container.restarts, ended: None });
+                Some(cx.now + PROBE_INTERVAL)
             }
             Health::Starting | Health::Unready(_) => {
                 let since = *container.failing.get_or_insert(cx.now);
                 container.ready &= cx.now - since < FAILS_FOR;
-                show(cx, key, &Shown { ready: container.ready, restarts: container.restarts, ended: None });
-                Some(cx.now + LOOKS_EVERY)
+                show(cx, key, &ContainerReport { ready: container.ready, restarts: container.restarts, ended: None });
+                Some(cx.now + POLL_INTERVAL)
             }
-            Health::Ended(said) => {
+            Health::Ended(reported) => {
                 let doubled = i32::try_from(1_u64 << container.restarts.min(5)).unwrap_or(i32::MAX);
-                let wait = (FIRST_BACK_OFF * doubled).min(LONGEST_BACK_OFF);
+                let wait = (FIRST_BACK_OFF * doubled).min(MAX_BACK_OFF);
                 container.back_at = Some(cx.now + wait);
                 (container.ready, container.failing) = (false, None);
-                show(cx, key, &Shown { ready: false, restarts: container.restarts, ended: Some((said, wait)) });
+                show(cx, key, &ContainerReport { ready: false, restarts: container.restarts, ended: Some((reported, wait)) });
                 container.back_at
             }
         }
     }
 }
 
-impl Controller for Central {
+impl Controller for CentralController {
     fn name(&self) -> &'static str {
         "central"
     }
 
-    fn concerns(&self, news: &News) -> bool {
-        news.pods.iter().any(|(ns, name)| *ns == self.namespace && name.starts_with(CENTRAL)) || !news.nodes.is_empty()
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
+        change_set.pods.iter().any(|(ns, name)| *ns == self.namespace && name.starts_with(CENTRAL))
+            || !change_set.nodes.is_empty()
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         self.follow_pods(cx);
         self.follow_hosts(cx);
         let keys: Vec<PodKey> = self.containers.keys().cloned().collect();
@@ -203,15 +204,15 @@ fn node_ips(pod: &Value) -> Vec<Ipv4Addr> {
 }
 
 /// What a pod's status says of its container.
-struct Shown {
+struct ContainerReport {
     ready: bool,
     restarts: u64,
     /// What it said when it ended, and how long until it is started again.
     ended: Option<(String, TimeDelta)>,
 }
 
-fn show(cx: &Cx<'_>, (ns, name): &PodKey, shown: &Shown) {
-    let uid = cx.mirror.pod(&(ns.clone(), name.clone())).map(|pod| text(&pod.object, "/metadata/uid").to_owned());
+fn show(cx: &ReconcileContext<'_>, (ns, name): &PodKey, shown: &ContainerReport) {
+    let uid = cx.informer.pod(&(ns.clone(), name.clone())).map(|pod| text(&pod.object, "/metadata/uid").to_owned());
     cx.modify(&PODS, Some(ns), name, |pod| {
         mark_ready(pod, shown.ready, cx.now);
         let shows_log = pod["spec"]["containers"][0]["terminationMessagePolicy"] == "FallbackToLogsOnError";
@@ -224,7 +225,7 @@ fn show(cx: &Cx<'_>, (ns, name): &PodKey, shown: &Shown) {
                 status["started"] = json!(true);
             }
             None => {}
-            Some((said, wait)) => {
+            Some((reported, wait)) => {
                 let held = format!(
                     "back-off {}s restarting failed container={CENTRAL} pod={name}_{ns}({})",
                     wait.num_seconds(),
@@ -235,7 +236,7 @@ fn show(cx: &Cx<'_>, (ns, name): &PodKey, shown: &Shown) {
                 status["lastState"] =
                     json!({ "terminated": { "exitCode": 1, "reason": "Error", "finishedAt": rfc3339(cx.now) } });
                 if shows_log {
-                    status["lastState"]["terminated"]["message"] = json!(said);
+                    status["lastState"]["terminated"]["message"] = json!(reported);
                 }
             }
         }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 
-use super::mirror::News;
-use super::{Controller, Cx, earlier};
+use super::informer::ChangeSet;
+use super::{Controller, ReconcileContext, earlier};
 use crate::store::resources::{CLUSTEROPERATORS, MACHINECONFIGPOOLS, SECRETS};
 use crate::world::json::{name, time};
 use crate::world::operators::ordinal_of;
@@ -39,11 +39,11 @@ impl Controller for Certificates {
         "certificates"
     }
 
-    fn concerns(&self, news: &News) -> bool {
-        news.of(&SECRETS) || news.of(&CLUSTEROPERATORS)
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
+        change_set.of(&SECRETS) || change_set.of(&CLUSTEROPERATORS)
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let ordinal = ordinal_of(cx.store, "kube-apiserver");
         let before = cx.shared.client_ca.clone();
         let rotating = SIGNERS.iter().enumerate().filter_map(|(index, signer)| Some((index, signer.secret?)));
@@ -58,11 +58,17 @@ impl Controller for Certificates {
 
 impl Certificates {
     /// Replaces a signer's certificate if it is time, and returns when the next one is due.
-    fn rotate(&mut self, cx: &mut Cx<'_>, signer: usize, (ns, secret): (&str, &str), ordinal: u64) -> Option<DateTime<Utc>> {
+    fn rotate(
+        &mut self,
+        cx: &mut ReconcileContext<'_>,
+        signer: usize,
+        (ns, secret): (&str, &str),
+        ordinal: u64,
+    ) -> Option<DateTime<Utc>> {
         let held = cx.store.get(&SECRETS, Some(ns), secret)?;
         let at = |edge: &str| time(&held, &format!("/metadata/annotations/auth.openshift.io~1certificate-not-{edge}"));
         cx.shared.client_ca.correct(signer, at("before")?, at("after")?);
-        let plan = |cx: &Cx<'_>| cx.shared.client_ca.current(signer).map(|c| Renewal::of(c, ordinal, cx.now));
+        let plan = |cx: &ReconcileContext<'_>| cx.shared.client_ca.current(signer).map(|c| Renewal::of(c, ordinal, cx.now));
         let known = self.plans.get(&signer).copied().filter(|p| Some(p.ends) == at("after") && p.ordinal == ordinal);
         let mut renewal = known.or_else(|| plan(cx))?;
         if renewal.due.is_some_and(|due| due <= cx.now) {
@@ -77,7 +83,7 @@ impl Certificates {
 }
 
 /// Shows the bundle in the pools that list it. Their nodes get it without being rolled, paused or not.
-fn publish(cx: &Cx<'_>) {
+fn publish(cx: &ReconcileContext<'_>) {
     let expirys = cx.shared.client_ca.expirys();
     for pool in cx.store.list(&MACHINECONFIGPOOLS).iter().filter(|pool| pool["status"]["certExpirys"].is_array()) {
         cx.modify(&MACHINECONFIGPOOLS, None, name(pool), |p| p["status"]["certExpirys"] = expirys.clone());

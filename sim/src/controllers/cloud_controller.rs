@@ -5,14 +5,14 @@ use std::net::Ipv4Addr;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use super::mirror::News;
-use super::{Controller, Cx};
+use super::informer::ChangeSet;
+use super::{Controller, ReconcileContext};
 use crate::kuryr::Tenant;
-use crate::openstack::{Kind, OpenStack, Owner, State};
+use crate::openstack::{CloudKind, CloudOwner, CloudState, OpenStack};
 use crate::store::resources::{NETWORKS_CONFIG, SERVICES};
 use crate::world::json::{name, namespace, text};
 use crate::world::network::Network;
-use crate::world::shape::NetworkPlugin;
+use crate::world::shape::CniPlugin;
 
 const FINALIZER: &str = "service.kubernetes.io/load-balancer-cleanup";
 /// How the description of a floating IP starts that the controller allocated. It deletes no other.
@@ -41,17 +41,17 @@ impl CloudController {
         let mut state = self.openstack.lock();
         let called = balancer_name(service);
         let mut tenant =
-            Tenant { state: &mut state, infra: String::new(), owner: Owner::Cluster, tags: vec![called.clone()], at };
-        let port = if let Some(balancer) = find(tenant.state, Kind::LoadBalancer, "name", &called) {
+            Tenant { state: &mut state, infra: String::new(), owner: CloudOwner::Cluster, tags: vec![called.clone()], at };
+        let port = if let Some(balancer) = find(tenant.state, CloudKind::LoadBalancer, "name", &called) {
             text(&balancer, "/vip_port_id").to_owned()
         } else {
-            let of_machines = |subnet: &&Value| tenant.state.owner(text(subnet, "/id")) == Some(&Owner::Cluster);
-            let subnet = tenant.state.all(Kind::Subnet).find(of_machines)?.clone();
+            let of_machines = |subnet: &&Value| tenant.state.owner(text(subnet, "/id")) == Some(&CloudOwner::Cluster);
+            let subnet = tenant.state.all(CloudKind::Subnet).find(of_machines)?.clone();
             let address = Ipv4Addr::from(u32::from(FIRST_ADDRESS) + self.created).to_string();
             self.created += 1;
             tenant.balancer(&called, (text(&subnet, "/network_id"), text(&subnet, "/id"), &address)).1
         };
-        if let Some(attached) = find(tenant.state, Kind::FloatingIp, "port_id", &port) {
+        if let Some(attached) = find(tenant.state, CloudKind::FloatingIp, "port_id", &port) {
             return Some(text(&attached, "/floating_ip_address").to_owned());
         }
         let wanted = text(service, "/spec/loadBalancerIP");
@@ -59,12 +59,12 @@ impl CloudController {
             let description = format!("{DESCRIPTION} {}/{} from cluster kubernetes", namespace(service), name(service));
             return Some(tenant.untagged().floating_ip(&description, &port).1);
         }
-        let free =
-            find(&state, Kind::FloatingIp, "floating_ip_address", wanted).filter(|floating| floating["port_id"].is_null())?;
+        let free = find(&state, CloudKind::FloatingIp, "floating_ip_address", wanted)
+            .filter(|floating| floating["port_id"].is_null())?;
         let id = text(&free, "/id").to_owned();
-        if state.owner(&id) == Some(&Owner::Kuryr) {
+        if state.owner(&id) == Some(&CloudOwner::Kuryr) {
             // The service depends on it from now on, so it is no longer a leftover.
-            state.put(Kind::FloatingIp, Some(&Owner::Cluster), free);
+            state.put(CloudKind::FloatingIp, Some(&CloudOwner::Cluster), free);
         }
         state.associate(&id, Some(&port));
         Some(wanted.to_owned())
@@ -72,14 +72,14 @@ impl CloudController {
 
     fn delete_balancer(&self, service: &Value) {
         let mut state = self.openstack.lock();
-        let Some(balancer) = find(&state, Kind::LoadBalancer, "name", &balancer_name(service)) else { return };
+        let Some(balancer) = find(&state, CloudKind::LoadBalancer, "name", &balancer_name(service)) else { return };
         let port = text(&balancer, "/vip_port_id");
-        let floating = find(&state, Kind::FloatingIp, "port_id", port);
+        let floating = find(&state, CloudKind::FloatingIp, "port_id", port);
         if let Some(own) = floating.filter(|floating| text(floating, "/description").starts_with(DESCRIPTION)) {
-            state.release(Kind::FloatingIp, text(&own, "/id"));
+            state.release(CloudKind::FloatingIp, text(&own, "/id"));
         }
-        state.release(Kind::Port, port);
-        state.release(Kind::LoadBalancer, text(&balancer, "/id"));
+        state.release(CloudKind::Port, port);
+        state.release(CloudKind::LoadBalancer, text(&balancer, "/id"));
     }
 }
 
@@ -88,12 +88,12 @@ impl Controller for CloudController {
         "cloud-controller"
     }
 
-    fn concerns(&self, news: &News) -> bool {
-        news.of(&NETWORKS_CONFIG) || news.of(&SERVICES)
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
+        change_set.of(&NETWORKS_CONFIG) || change_set.of(&SERVICES)
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
-        if Network::read(cx.store).running == NetworkPlugin::Kuryr {
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
+        if Network::read(cx.store).running == CniPlugin::Kuryr {
             return None;
         }
         let enabled_at = *self.enabled_at.get_or_insert(cx.now + RESTART);
@@ -133,6 +133,6 @@ fn balancer_name(service: &Value) -> String {
     format!("kube_service_kubernetes_{}_{}", namespace(service), name(service))
 }
 
-fn find(state: &State, kind: Kind, attribute: &str, value: &str) -> Option<Value> {
+fn find(state: &CloudState, kind: CloudKind, attribute: &str, value: &str) -> Option<Value> {
     state.all(kind).find(|object| object[attribute] == value).cloned()
 }

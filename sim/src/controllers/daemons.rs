@@ -6,9 +6,9 @@ use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
 use super::deployments::share;
-use super::mirror::{News, Pod, PodKey};
+use super::informer::{CachedPod, ChangeSet, PodKey};
 use super::scheduler::admits;
-use super::{Controller, Cx};
+use super::{Controller, ReconcileContext};
 use crate::rng::Rng;
 use crate::store::Preconditions;
 use crate::store::resources::{DAEMONSETS, PODS};
@@ -16,13 +16,13 @@ use crate::world::json::{label, name, namespace, text};
 use crate::world::workloads::{REVISION_HASH, pod_of, template_hash};
 
 /// The DaemonSet controller.
-pub(super) struct Daemons {
+pub(super) struct DaemonSetController {
     rng: Rng,
     /// Nothing to do, for as long as nobody changes a set.
     asleep: bool,
 }
 
-impl Daemons {
+impl DaemonSetController {
     pub(super) fn new(rng: Rng) -> Self {
         Self { rng, asleep: false }
     }
@@ -35,13 +35,13 @@ impl Daemons {
 
 /// The pods of a set on one node.
 #[derive(Default)]
-struct Here<'a> {
-    old: Vec<(&'a PodKey, &'a Pod)>,
-    new: Vec<(&'a PodKey, &'a Pod)>,
+struct NodePods<'a> {
+    old: Vec<(&'a PodKey, &'a CachedPod)>,
+    new: Vec<(&'a PodKey, &'a CachedPod)>,
     ending: usize,
 }
 
-impl Here<'_> {
+impl NodePods<'_> {
     fn is_empty(&self) -> bool {
         self.old.is_empty() && self.new.is_empty() && self.ending == 0
     }
@@ -51,19 +51,19 @@ impl Here<'_> {
     }
 }
 
-impl Controller for Daemons {
+impl Controller for DaemonSetController {
     fn name(&self) -> &'static str {
         "daemons"
     }
 
-    fn concerns(&self, news: &News) -> bool {
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
         if self.asleep {
-            return news.of(&DAEMONSETS);
+            return change_set.of(&DAEMONSETS);
         }
-        news.of(&DAEMONSETS) || !news.nodes.is_empty() || !news.owners.is_empty()
+        change_set.of(&DAEMONSETS) || !change_set.nodes.is_empty() || !change_set.owners.is_empty()
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let sets = cx.store.list(&DAEMONSETS);
         self.asleep &= sets.iter().all(|set| set["metadata"]["generation"] == set["status"]["observedGeneration"]);
         if self.asleep {
@@ -71,8 +71,8 @@ impl Controller for Daemons {
         }
         for set in sets {
             let key = (namespace(&set).to_owned(), name(&set).to_owned());
-            let touched = cx.news.owners.contains(&key) || cx.news.keys(&DAEMONSETS).any(|k| *k == key);
-            if touched || !cx.news.nodes.is_empty() {
+            let touched = cx.change_set.owners.contains(&key) || cx.change_set.keys(&DAEMONSETS).any(|k| *k == key);
+            if touched || !cx.change_set.nodes.is_empty() {
                 self.follow(cx, &set, &key);
             }
         }
@@ -80,19 +80,19 @@ impl Controller for Daemons {
     }
 }
 
-impl Daemons {
-    fn follow(&mut self, cx: &Cx<'_>, set: &Value, key: &PodKey) {
+impl DaemonSetController {
+    fn follow(&mut self, cx: &ReconcileContext<'_>, set: &Value, key: &PodKey) {
         let hash = template_hash(&set["spec"]["template"]);
         let pattern = pod_of(&set["spec"]["template"], &key.0, "");
-        let mut nodes: BTreeMap<&str, Here<'_>> = cx
-            .mirror
+        let mut nodes: BTreeMap<&str, NodePods<'_>> = cx
+            .informer
             .nodes
             .iter()
             .filter(|(_, node)| admits(node, &pattern))
-            .map(|(node, _)| (node.as_str(), Here::default()))
+            .map(|(node, _)| (node.as_str(), NodePods::default()))
             .collect();
         let mut strays = vec![];
-        for (pod_key, pod) in cx.mirror.pods_of(key) {
+        for (pod_key, pod) in cx.informer.pods_of(key) {
             match nodes.get_mut(pod.node.as_str()) {
                 None if !pod.terminating => strays.push(pod_key.clone()),
                 None => {}
@@ -115,7 +115,7 @@ impl Daemons {
     }
 
     /// Exchanges old pods for new ones, as many at a time as the strategy lets it.
-    fn roll(&mut self, cx: &Cx<'_>, set: &Value, hash: &str, nodes: &BTreeMap<&str, Here<'_>>) {
+    fn roll(&mut self, cx: &ReconcileContext<'_>, set: &Value, hash: &str, nodes: &BTreeMap<&str, NodePods<'_>>) {
         let strategy = &set["spec"]["updateStrategy"]["rollingUpdate"];
         let set_to = |field: &str, unset: usize| {
             let value = &strategy[field];
@@ -134,8 +134,8 @@ impl Daemons {
             }
             return;
         }
-        let most = set_to("maxUnavailable", 1).max(1);
-        let mut free = most.saturating_sub(nodes.values().filter(|here| !here.has_ready()).count());
+        let max = set_to("maxUnavailable", 1).max(1);
+        let mut free = max.saturating_sub(nodes.values().filter(|here| !here.has_ready()).count());
         for here in nodes.values().filter(|here| !here.old.is_empty()) {
             if here.has_ready() && free == 0 {
                 continue;
@@ -145,7 +145,7 @@ impl Daemons {
         }
     }
 
-    fn create(&mut self, cx: &Cx<'_>, set: &Value, hash: &str, node: &str) {
+    fn create(&mut self, cx: &ReconcileContext<'_>, set: &Value, hash: &str, node: &str) {
         let mut pod = pod_of(&set["spec"]["template"], namespace(set), &format!("{}-{}", name(set), self.rng.suffix()));
         pod["metadata"]["labels"][REVISION_HASH] = json!(hash);
         pod["metadata"]["ownerReferences"] = json!([{ "apiVersion": "apps/v1", "kind": "DaemonSet", "name": name(set),
@@ -155,14 +155,14 @@ impl Daemons {
     }
 }
 
-fn delete(cx: &Cx<'_>, (ns, name): &PodKey) {
+fn delete(cx: &ReconcileContext<'_>, (ns, name): &PodKey) {
     if cx.store.delete(&PODS, Some(ns), name, &Preconditions::default()).is_err() {
         tracing::debug!(ns, name, "a daemon's pod was already gone");
     }
 }
 
-fn report(cx: &Cx<'_>, set: &Value, nodes: &BTreeMap<&str, Here<'_>>) {
-    let count = |counts: &dyn Fn(&Here<'_>) -> bool| nodes.values().filter(|here| counts(here)).count();
+fn report(cx: &ReconcileContext<'_>, set: &Value, nodes: &BTreeMap<&str, NodePods<'_>>) {
+    let count = |counts: &dyn Fn(&NodePods<'_>) -> bool| nodes.values().filter(|here| counts(here)).count();
     let there = count(&|here| !here.old.is_empty() || !here.new.is_empty());
     let ready = count(&|here| here.has_ready());
     let updated = count(&|here| here.old.is_empty() && !here.new.is_empty());

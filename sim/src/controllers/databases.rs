@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
-use super::mirror::{News, Pod, PodKey};
-use super::{Controller, Cx, earlier};
+use super::informer::{CachedPod, ChangeSet, PodKey};
+use super::{Controller, ReconcileContext, earlier};
 use crate::rng::Rng;
 use crate::store::resources::{PODS, POSTGRESQLCLUSTERS};
 use crate::world::databases::{CLUSTER, ROLE, instance};
@@ -33,11 +33,11 @@ impl Controller for Databases {
         "databases"
     }
 
-    fn concerns(&self, news: &News) -> bool {
-        news.of(&POSTGRESQLCLUSTERS) || !news.nodes.is_empty() || !news.pods.is_empty()
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
+        change_set.of(&POSTGRESQLCLUSTERS) || !change_set.nodes.is_empty() || !change_set.pods.is_empty()
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         for cluster in cx.store.list(&POSTGRESQLCLUSTERS) {
             self.follow(cx, &cluster);
         }
@@ -46,20 +46,20 @@ impl Controller for Databases {
 }
 
 impl Databases {
-    fn follow(&mut self, cx: &Cx<'_>, cluster: &Value) {
+    fn follow(&mut self, cx: &ReconcileContext<'_>, cluster: &Value) {
         let ns = namespace(cluster);
         let key = (ns.to_owned(), name(cluster).to_owned());
-        let members: Vec<(&PodKey, &Pod)> =
-            cx.mirror.pods_in(ns).filter(|(_, pod)| label(&pod.object, CLUSTER) == Some(name(cluster))).collect();
+        let members: Vec<(&PodKey, &CachedPod)> =
+            cx.informer.pods_in(ns).filter(|(_, pod)| label(&pod.object, CLUSTER) == Some(name(cluster))).collect();
         let wanted = cluster["spec"]["instances"].as_u64().and_then(|n| usize::try_from(n).ok()).unwrap_or(0);
         for number in 1..=wanted {
             let pod = (ns.to_owned(), format!("{}-{number}", name(cluster)));
             // Its volume, and with it its name, is free when the old pod is gone.
-            if cx.mirror.pod(&pod).is_none() {
+            if cx.informer.pod(&pod).is_none() {
                 cx.create(&PODS, instance(cluster, number, "replica"));
             }
         }
-        let is_held = |pod: &Pod| cx.mirror.nodes.get(&pod.node).is_none_or(|node| cordoned(node));
+        let is_held = |pod: &CachedPod| cx.informer.nodes.get(&pod.node).is_none_or(|node| cordoned(node));
         let primary = members.iter().find(|(_, pod)| label(&pod.object, ROLE) == Some("primary"));
         if primary.is_some_and(|(_, pod)| !pod.terminating && !is_held(pod)) {
             self.switching.remove(&key);

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use super::mirror::PodKey;
-use super::{Cx, earlier};
+use super::informer::PodKey;
+use super::{ReconcileContext, earlier};
 use crate::store::resources::{DEPLOYMENTS, REPLICASETS};
-use crate::world::json::{Said, annotate, annotation, name, namespace, set_condition, text};
+use crate::world::json::{ConditionValue, annotate, annotation, name, namespace, set_condition, text};
 use crate::world::workloads::{DESIRED_REPLICAS, REVISION, TEMPLATE_HASH, revision_of};
 
 /// How long a rollout may stand still, unless the deployment says otherwise.
@@ -32,7 +32,7 @@ struct Counts {
 }
 
 /// A deployment with its replica sets.
-struct Rollout<'a> {
+struct DeploymentSync<'a> {
     deployment: &'a Value,
     wanted: usize,
     surge: usize,
@@ -43,9 +43,9 @@ struct Rollout<'a> {
 
 impl Deployments {
     /// Brings every deployment further that changed, or whose sets did; says when to look again.
-    pub(super) fn follow(&mut self, cx: &Cx<'_>) -> Option<DateTime<Utc>> {
-        let mut touched: BTreeSet<PodKey> = cx.news.keys(&DEPLOYMENTS).cloned().collect();
-        for (ns, set) in cx.news.keys(&REPLICASETS) {
+    pub(super) fn follow(&mut self, cx: &ReconcileContext<'_>) -> Option<DateTime<Utc>> {
+        let mut touched: BTreeSet<PodKey> = cx.change_set.keys(&DEPLOYMENTS).cloned().collect();
+        for (ns, set) in cx.change_set.keys(&REPLICASETS) {
             let Some(set) = cx.store.get(&REPLICASETS, Some(ns), set) else { continue };
             touched.insert((ns.clone(), text(&set, "/metadata/ownerReferences/0/name").to_owned()));
         }
@@ -56,16 +56,16 @@ impl Deployments {
                 self.progress.remove(&key);
                 continue;
             };
-            let rollout = Rollout::read(cx, &deployment);
+            let rollout = DeploymentSync::read(cx, &deployment);
             let seen = rollout.advance(cx);
-            self.report(cx, &key, &Rollout::read(cx, &deployment), seen);
+            self.report(cx, &key, &DeploymentSync::read(cx, &deployment), seen);
         }
         let waiting = self.progress.values().map(|(_, since)| *since + TimeDelta::seconds(DEADLINE_SECONDS));
         waiting.filter(|at| *at > cx.now).fold(None, |due, at| earlier(due, Some(at)))
     }
 
     /// Writes the counts and conditions of a deployment.
-    fn report(&mut self, cx: &Cx<'_>, key: &PodKey, rollout: &Rollout<'_>, seen: bool) {
+    fn report(&mut self, cx: &ReconcileContext<'_>, key: &PodKey, rollout: &DeploymentSync<'_>, seen: bool) {
         let all = rollout.sets().map(|set| (status(set, "replicas"), status(set, "readyReplicas")));
         let (total, ready) = all.fold((0, 0), |(total, ready), (t, r)| (total + t, ready + r));
         let updated = rollout.current.as_ref().map_or(0, |set| status(set, "replicas"));
@@ -85,9 +85,9 @@ impl Deployments {
         let progressing = progressing(rollout, done, late);
         let enough = ready + rollout.unavailable >= rollout.wanted;
         let available = if enough {
-            Said::new("True", "MinimumReplicasAvailable", "Deployment has minimum availability.")
+            ConditionValue::new("True", "MinimumReplicasAvailable", "Deployment has minimum availability.")
         } else {
-            Said::new("False", "MinimumReplicasUnavailable", "Deployment does not have minimum availability.")
+            ConditionValue::new("False", "MinimumReplicasUnavailable", "Deployment does not have minimum availability.")
         };
         let asked: usize = rollout.sets().map(|set| spec_replicas(set)).sum();
         cx.modify(&DEPLOYMENTS, Some(&key.0), &key.1, |d| {
@@ -111,19 +111,19 @@ impl Deployments {
     }
 }
 
-fn progressing(rollout: &Rollout<'_>, done: bool, late: bool) -> Said {
+fn progressing(rollout: &DeploymentSync<'_>, done: bool, late: bool) -> ConditionValue {
     let set = rollout.current.as_ref().map_or("", |set| name(set));
     if done {
-        Said::new("True", "NewReplicaSetAvailable", format!("ReplicaSet \"{set}\" has successfully progressed."))
+        ConditionValue::new("True", "NewReplicaSetAvailable", format!("ReplicaSet \"{set}\" has successfully progressed."))
     } else if late {
-        Said::new("False", "ProgressDeadlineExceeded", format!("ReplicaSet \"{set}\" has timed out progressing."))
+        ConditionValue::new("False", "ProgressDeadlineExceeded", format!("ReplicaSet \"{set}\" has timed out progressing."))
     } else {
-        Said::new("True", "ReplicaSetUpdated", format!("ReplicaSet \"{set}\" is progressing."))
+        ConditionValue::new("True", "ReplicaSetUpdated", format!("ReplicaSet \"{set}\" is progressing."))
     }
 }
 
-impl<'a> Rollout<'a> {
-    fn read(cx: &Cx<'_>, deployment: &'a Value) -> Self {
+impl<'a> DeploymentSync<'a> {
+    fn read(cx: &ReconcileContext<'_>, deployment: &'a Value) -> Self {
         let wanted = number(&deployment["spec"]["replicas"]).unwrap_or(1);
         let strategy = &deployment["spec"]["strategy"]["rollingUpdate"];
         let surge = share(&strategy["maxSurge"], wanted, true);
@@ -143,7 +143,7 @@ impl<'a> Rollout<'a> {
     }
 
     /// Takes the next step, and the news of it brings the one after; says whether the template was looked at, too.
-    fn advance(&self, cx: &Cx<'_>) -> bool {
+    fn advance(&self, cx: &ReconcileContext<'_>) -> bool {
         if self.rescale(cx) {
             return false;
         }
@@ -163,7 +163,7 @@ impl<'a> Rollout<'a> {
     }
 
     /// Follows a change of the number of replicas before anything else; says whether it did.
-    fn rescale(&self, cx: &Cx<'_>) -> bool {
+    fn rescale(&self, cx: &ReconcileContext<'_>) -> bool {
         let noted = |set: &Arc<Value>| annotation(set, DESIRED_REPLICAS).parse::<usize>().ok();
         let active: Vec<&Arc<Value>> = self.sets().filter(|set| spec_replicas(set) > 0).collect();
         if !active.iter().any(|set| noted(set).is_some_and(|noted| noted != self.wanted)) {
@@ -173,8 +173,8 @@ impl<'a> Rollout<'a> {
             [only] => self.scale(cx, only, self.wanted),
             several => {
                 let total: usize = several.iter().map(|set| spec_replicas(set)).sum();
-                let most = self.wanted + self.surge;
-                let mut excess = total.saturating_sub(most);
+                let max = self.wanted + self.surge;
+                let mut excess = total.saturating_sub(max);
                 for set in several {
                     let size = spec_replicas(set);
                     let less = excess.min(size);
@@ -187,7 +187,7 @@ impl<'a> Rollout<'a> {
     }
 
     /// Makes the set of a new template.
-    fn begin(&self, cx: &Cx<'_>) {
+    fn begin(&self, cx: &ReconcileContext<'_>) {
         let newest = self.old.iter().map(|set| revision(set)).max().unwrap_or(0);
         let status = json!({ "replicas": 0, "readyReplicas": 0, "availableReplicas": 0 });
         let mut set = revision_of(self.deployment, &status, newest + 1);
@@ -202,7 +202,7 @@ impl<'a> Rollout<'a> {
         });
     }
 
-    fn recreate(&self, cx: &Cx<'_>, current: &Value) {
+    fn recreate(&self, cx: &ReconcileContext<'_>, current: &Value) {
         let busy: Vec<&Arc<Value>> =
             self.old.iter().filter(|set| spec_replicas(set) > 0 || status(set, "replicas") > 0).collect();
         for set in &busy {
@@ -222,18 +222,18 @@ impl<'a> Rollout<'a> {
     }
 
     /// Takes pods from the old sets: those that are not available first, then as many as may be missing.
-    fn shrink_old(&self, cx: &Cx<'_>, current: &Value) {
+    fn shrink_old(&self, cx: &ReconcileContext<'_>, current: &Value) {
         let total: usize = self.sets().map(|set| spec_replicas(set)).sum();
         let least = self.wanted.saturating_sub(self.unavailable);
         let unready = spec_replicas(current).saturating_sub(available(current));
-        let mut most = total.saturating_sub(least).saturating_sub(unready);
+        let mut max = total.saturating_sub(least).saturating_sub(unready);
         let mut sizes: Vec<(&Arc<Value>, usize)> = self.old.iter().map(|set| (set, spec_replicas(set))).collect();
         for (set, size) in &mut sizes {
-            let ill = size.saturating_sub(available(set)).min(most);
+            let ill = size.saturating_sub(available(set)).min(max);
             *size -= ill;
-            most -= ill;
+            max -= ill;
         }
-        let mut spare = self.sets().map(|set| available(set)).sum::<usize>().saturating_sub(least).min(most);
+        let mut spare = self.sets().map(|set| available(set)).sum::<usize>().saturating_sub(least).min(max);
         for (_, size) in &mut sizes {
             let less = spare.min(*size);
             *size -= less;
@@ -244,7 +244,7 @@ impl<'a> Rollout<'a> {
         }
     }
 
-    fn scale(&self, cx: &Cx<'_>, set: &Value, size: usize) {
+    fn scale(&self, cx: &ReconcileContext<'_>, set: &Value, size: usize) {
         cx.modify(&REPLICASETS, Some(namespace(set)), name(set), |s| {
             s["spec"]["replicas"] = json!(size);
             annotate(s, DESIRED_REPLICAS, &self.wanted.to_string());

@@ -3,22 +3,22 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::json;
 
-use super::fault_schedule::{ADDED_FILE, State, node_name};
-use super::mirror::News;
-use super::mishaps::{LEGACY, settle_on};
-use super::{Controller, Cx, earlier, minutes, mishaps};
+use super::fault_schedule::{ADDED_FILE, FaultPhase, node_name};
+use super::incidents::{LEGACY, pin_workload};
+use super::informer::ChangeSet;
+use super::{Controller, ReconcileContext, earlier, incidents, minutes};
 use crate::clock::rfc3339;
 use crate::scenario::{When, WorldFault};
 use crate::store::Preconditions;
 use crate::store::resources::{CLUSTEROPERATORS, MACHINECONFIGPOOLS, MACHINECONFIGS, NODES, PDBS, SECRETS};
-use crate::world::json::{Said, annotate, annotation, name, set_condition};
+use crate::world::json::{ConditionValue, annotate, annotation, set_condition};
 use crate::world::pools::{machine_config, mco};
 use crate::world::shape::PodRequests;
 use crate::world::signers::{SIGNERS, TO_KUBELET};
-use crate::world::workloads::{Workload, budget_object};
+use crate::world::workloads::{SimWorkload, budget_object};
 
 /// How long a drain goes on before another actor undoes its cordon: between two questions of the operator, who would undo that at once.
-const MEDDLES_AFTER: TimeDelta = TimeDelta::seconds(62);
+const INTERFERES_AFTER: TimeDelta = TimeDelta::seconds(62);
 
 /// Begins and ends the scripted faults.
 pub(super) struct Disruptions;
@@ -28,26 +28,26 @@ impl Controller for Disruptions {
         "disruptions"
     }
 
-    fn concerns(&self, news: &News) -> bool {
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
         // Another actor meddles with nodes that are being drained.
-        !news.nodes.is_empty()
+        !change_set.nodes.is_empty()
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let mut due = None;
-        for index in 0..cx.shared.board.slots.len() {
-            let (fault, state) = cx.shared.board.slots[index].clone();
+        for index in 0..cx.shared.faults.slots.len() {
+            let (fault, state) = cx.shared.faults.slots[index].clone();
             let next = step(cx, &fault, state);
             // A fault that was used up meanwhile stays so.
-            if cx.shared.board.slots[index].1 == state {
-                cx.shared.board.slots[index].1 = next;
+            if cx.shared.faults.slots[index].1 == state {
+                cx.shared.faults.slots[index].1 = next;
             }
             due = earlier(
                 due,
                 match next {
-                    State::Waiting => begins(cx, fault.when()),
-                    State::Active { until } => until,
-                    State::Over => None,
+                    FaultPhase::Waiting => begins(cx, fault.when()),
+                    FaultPhase::Active { until } => until,
+                    FaultPhase::Over => None,
                 },
             );
         }
@@ -55,24 +55,26 @@ impl Controller for Disruptions {
     }
 }
 
-fn step(cx: &mut Cx<'_>, fault: &WorldFault, state: State) -> State {
+fn step(cx: &mut ReconcileContext<'_>, fault: &WorldFault, state: FaultPhase) -> FaultPhase {
     match state {
-        State::Waiting if begins(cx, fault.when()).is_some_and(|at| at <= cx.now) => {
+        FaultPhase::Waiting if begins(cx, fault.when()).is_some_and(|at| at <= cx.now) => {
             begin(cx, fault);
             // A refusal counts its minutes from the first try.
             let counted = !matches!(fault, WorldFault::UpdateRefused { .. } | WorldFault::NodeStuck { .. });
-            State::Active { until: fault.minutes().filter(|_| counted).map(|m| cx.now + minutes(m)) }
+            FaultPhase::Active { until: fault.minutes().filter(|_| counted).map(|m| cx.now + minutes(m)) }
         }
-        State::Active { until: Some(until) } if until <= cx.now => {
+        FaultPhase::Active { until: Some(until) } if until <= cx.now => {
             end(cx, fault);
-            State::Over
+            FaultPhase::Over
         }
-        State::Active { until: None } if mishaps::may_meddle(cx, fault) => State::Active { until: Some(cx.now + MEDDLES_AFTER) },
-        State::Waiting | State::Active { .. } | State::Over => state,
+        FaultPhase::Active { until: None } if incidents::may_interfere(cx, fault) => {
+            FaultPhase::Active { until: Some(cx.now + INTERFERES_AFTER) }
+        }
+        FaultPhase::Waiting | FaultPhase::Active { .. } | FaultPhase::Over => state,
     }
 }
 
-fn begins(cx: &Cx<'_>, when: When) -> Option<DateTime<Utc>> {
+fn begins(cx: &ReconcileContext<'_>, when: When) -> Option<DateTime<Utc>> {
     let from = match when.update {
         None if when.switched => cx.shared.switched,
         None => Some(cx.shared.started),
@@ -84,7 +86,7 @@ fn begins(cx: &Cx<'_>, when: When) -> Option<DateTime<Utc>> {
     from.map(|at| at + minutes(when.after_minutes))
 }
 
-fn begin(cx: &mut Cx<'_>, fault: &WorldFault) {
+fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
     match fault {
         WorldFault::DrainBlocked { node, .. } => block_drain(cx, &node_name(node)),
         WorldFault::NodeCordoned { node, .. } => {
@@ -92,10 +94,10 @@ fn begin(cx: &mut Cx<'_>, fault: &WorldFault) {
         }
         WorldFault::NodeSilent { node, minutes: for_minutes, .. } => {
             let back = for_minutes.map(|m| cx.now + minutes(m));
-            cx.shared.fall_silent(&node_name(node), cx.now, back);
+            cx.shared.stop_kubelet(&node_name(node), cx.now, back);
         }
         WorldFault::OperatorDegraded { operator, reason, message, .. } => {
-            degrade(cx, operator, &Said::new("True", reason, message));
+            degrade(cx, operator, &ConditionValue::new("True", reason, message));
         }
         WorldFault::PoolDegraded { pool, reason, .. } => break_node(cx, pool, reason),
         WorldFault::EdgeWithdrawn { from, to, .. } => {
@@ -129,7 +131,7 @@ fn begin(cx: &mut Cx<'_>, fault: &WorldFault) {
         | WorldFault::RaftHangs { .. }
         | WorldFault::RaftCrashes { .. }
         | WorldFault::RaftRejoins { .. }
-        | WorldFault::ApiAway { .. } => mishaps::begin(cx, fault),
+        | WorldFault::ApiAway { .. } => incidents::begin(cx, fault),
         // These wait until somebody runs into them.
         WorldFault::NodeStuck { .. }
         | WorldFault::NodeRebootsTwice { .. }
@@ -142,7 +144,7 @@ fn begin(cx: &mut Cx<'_>, fault: &WorldFault) {
     }
 }
 
-fn end(cx: &mut Cx<'_>, fault: &WorldFault) {
+fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
     match fault {
         WorldFault::DrainBlocked { node, .. } => {
             let budget = blocker(&node_name(node)).name;
@@ -156,10 +158,10 @@ fn end(cx: &mut Cx<'_>, fault: &WorldFault) {
             });
         }
         WorldFault::OperatorDegraded { operator, .. } => {
-            degrade(cx, operator, &Said::new("False", "AsExpected", "All is well"));
+            degrade(cx, operator, &ConditionValue::new("False", "AsExpected", "All is well"));
             cx.shared.wake("cvo");
         }
-        WorldFault::PoolDegraded { pool, reason, .. } => mend_nodes(cx, pool, reason),
+        WorldFault::PoolDegraded { pool, reason, .. } => repair_nodes(cx, pool, reason),
         WorldFault::PoolPaused { pool, .. } => {
             cx.modify(&MACHINECONFIGPOOLS, None, pool, |p| p["spec"]["paused"] = json!(false));
         }
@@ -171,7 +173,7 @@ fn end(cx: &mut Cx<'_>, fault: &WorldFault) {
         | WorldFault::MigrationTakenBack { .. }
         | WorldFault::ApiAway { .. }
         | WorldFault::NodeUncordoned { .. } => {
-            mishaps::end(cx, fault);
+            incidents::end(cx, fault);
         }
         // The hosts bring a silent node back, and the others have nothing to take back.
         WorldFault::NodeSilent { .. }
@@ -193,12 +195,12 @@ fn end(cx: &mut Cx<'_>, fault: &WorldFault) {
     }
 }
 
-fn degrade(cx: &Cx<'_>, operator: &str, said: &Said) {
-    cx.modify(&CLUSTEROPERATORS, None, operator, |o| set_condition(o, "Degraded", said, cx.now));
+fn degrade(cx: &ReconcileContext<'_>, operator: &str, reported: &ConditionValue) {
+    cx.modify(&CLUSTEROPERATORS, None, operator, |o| set_condition(o, "Degraded", reported, cx.now));
 }
 
-fn blocker(node: &str) -> Workload {
-    Workload {
+fn blocker(node: &str) -> SimWorkload {
+    SimWorkload {
         namespace: LEGACY.into(),
         name: format!("till-{node}"),
         replicas: 1,
@@ -210,9 +212,9 @@ fn blocker(node: &str) -> Workload {
 }
 
 /// Puts a pod on a node whose budget allows no disruption.
-fn block_drain(cx: &Cx<'_>, node: &str) {
+fn block_drain(cx: &ReconcileContext<'_>, node: &str) {
     let workload = blocker(node);
-    if settle_on(cx, &workload, node, &[]).is_some()
+    if pin_workload(cx, &workload, node, &[]).is_some()
         && let Some(budget) = budget_object(&workload, cx.now)
     {
         cx.create(&PDBS, budget);
@@ -220,10 +222,10 @@ fn block_drain(cx: &Cx<'_>, node: &str) {
 }
 
 /// Lets the first settled node of a pool report an error.
-fn break_node(cx: &Cx<'_>, pool: &str, reason: &str) {
+fn break_node(cx: &ReconcileContext<'_>, pool: &str, reason: &str) {
     let prefix = format!("rendered-{pool}-");
     let settled = cx
-        .mirror
+        .informer
         .nodes
         .iter()
         .find(|(_, n)| annotation(n, &mco("currentConfig")).starts_with(&prefix) && annotation(n, &mco("state")) == "Done");
@@ -234,9 +236,9 @@ fn break_node(cx: &Cx<'_>, pool: &str, reason: &str) {
     });
 }
 
-fn mend_nodes(cx: &Cx<'_>, pool: &str, reason: &str) {
+fn repair_nodes(cx: &ReconcileContext<'_>, pool: &str, reason: &str) {
     let prefix = format!("rendered-{pool}-");
-    for (node, object) in &cx.mirror.nodes {
+    for (node, object) in &cx.informer.nodes {
         if annotation(object, &mco("currentConfig")).starts_with(&prefix) && annotation(object, &mco("reason")) == reason {
             cx.modify(&NODES, None, node, |n| {
                 annotate(n, &mco("state"), "Done");

@@ -6,16 +6,15 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 
 use super::minutes;
-use crate::scenario::{Refusal, WorldFault};
-use crate::world::json::text;
+use crate::scenario::{PayloadFailure, WorldFault};
 
 /// The file that an added machine config writes.
 pub(super) const ADDED_FILE: &str = "/etc/sysctl.d/99-added.conf";
 
 /// All scripted faults and how far each is.
 #[derive(Debug)]
-pub(super) struct Board {
-    pub(super) slots: Vec<(WorldFault, State)>,
+pub(super) struct FaultSchedule {
+    pub(super) slots: Vec<(WorldFault, FaultPhase)>,
     pub(super) deleted: BTreeSet<String>,
 }
 
@@ -28,20 +27,20 @@ pub(super) enum ScriptedReboot {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum State {
+pub(super) enum FaultPhase {
     Waiting,
     Active { until: Option<DateTime<Utc>> },
     Over,
 }
 
-impl Board {
+impl FaultSchedule {
     pub(super) fn new(faults: Vec<WorldFault>) -> Self {
-        Self { slots: faults.into_iter().map(|fault| (fault, State::Waiting)).collect(), deleted: BTreeSet::new() }
+        Self { slots: faults.into_iter().map(|fault| (fault, FaultPhase::Waiting)).collect(), deleted: BTreeSet::new() }
     }
 
     /// Adds a fault to those that were scripted from the start.
     pub(super) fn add(&mut self, fault: WorldFault) {
-        self.slots.push((fault, State::Waiting));
+        self.slots.push((fault, FaultPhase::Waiting));
     }
 
     /// Notes a machine that the scenario deleted.
@@ -54,8 +53,8 @@ impl Board {
         self.deleted.contains(machine)
     }
 
-    fn active(&mut self) -> impl Iterator<Item = &mut (WorldFault, State)> {
-        self.slots.iter_mut().filter(|(_, state)| matches!(state, State::Active { .. }))
+    fn active(&mut self) -> impl Iterator<Item = &mut (WorldFault, FaultPhase)> {
+        self.slots.iter_mut().filter(|(_, state)| matches!(state, FaultPhase::Active { .. }))
     }
 
     /// How a reboot that starts now is scripted to go.
@@ -63,7 +62,7 @@ impl Board {
         let found = self.active().find_map(|(fault, state)| {
             let WorldFault::NodeStuck { node: stuck, minutes: scripted, .. } = fault else { return None };
             (node_name(stuck) == node).then(|| {
-                *state = State::Over;
+                *state = FaultPhase::Over;
                 scripted.map_or(ScriptedReboot::Never, |m| ScriptedReboot::BackAt(now + minutes(m)))
             })
         });
@@ -80,14 +79,14 @@ impl Board {
                 && slow == operator
             {
                 extra += minutes(*more);
-                *state = State::Over;
+                *state = FaultPhase::Over;
             }
         }
         (factor, extra)
     }
 
     /// Why a release cannot be loaded now.
-    pub(super) fn refusal(&mut self, version: &str, now: DateTime<Utc>) -> Option<Refusal> {
+    pub(super) fn refusal(&mut self, version: &str, now: DateTime<Utc>) -> Option<PayloadFailure> {
         self.active().find_map(|(fault, state)| {
             let WorldFault::UpdateRefused { reason, version: only, minutes: scripted, .. } = fault else { return None };
             if only.as_ref().is_some_and(|v| v != version) {
@@ -95,12 +94,12 @@ impl Board {
             }
             // The first try starts its clock, and a later one may find that it has run out.
             match (*state, *scripted) {
-                (State::Active { until: Some(until) }, _) if until <= now => {
-                    *state = State::Over;
+                (FaultPhase::Active { until: Some(until) }, _) if until <= now => {
+                    *state = FaultPhase::Over;
                     return None;
                 }
-                (State::Active { until: None }, Some(m)) => *state = State::Active { until: Some(now + minutes(m)) },
-                (State::Waiting | State::Active { .. } | State::Over, _) => {}
+                (FaultPhase::Active { until: None }, Some(m)) => *state = FaultPhase::Active { until: Some(now + minutes(m)) },
+                (FaultPhase::Waiting | FaultPhase::Active { .. } | FaultPhase::Over, _) => {}
             }
             Some(*reason)
         })
@@ -111,7 +110,7 @@ impl Board {
         let found = self
             .active()
             .find(|(fault, _)| matches!(fault, WorldFault::NodeRebootsTwice { node: twice, .. } if node_name(twice) == node));
-        found.map(|(_, state)| *state = State::Over).is_some()
+        found.map(|(_, state)| *state = FaultPhase::Over).is_some()
     }
 
     /// Whether the pods of a node that has just booted into another plugin are scripted to find no network; asked, it is used up.
@@ -119,18 +118,18 @@ impl Board {
         let found = self
             .active()
             .find(|(fault, _)| matches!(fault, WorldFault::PodsStranded { node: named, .. } if node_name(named) == node));
-        found.map(|(_, state)| *state = State::Over).is_some()
+        found.map(|(_, state)| *state = FaultPhase::Over).is_some()
     }
 
     /// Whether the API server is scripted to be away now.
     pub(super) fn api_away(&self) -> bool {
-        self.slots.iter().any(|(fault, state)| matches!((fault, state), (WorldFault::ApiAway { .. }, State::Active { .. })))
+        self.slots.iter().any(|(fault, state)| matches!((fault, state), (WorldFault::ApiAway { .. }, FaultPhase::Active { .. })))
     }
 
     /// Whether an operator is scripted to be degraded now.
     pub(super) fn degraded(&self, operator: &str) -> bool {
         self.slots.iter().any(|(fault, state)| {
-            matches!(state, State::Active { .. })
+            matches!(state, FaultPhase::Active { .. })
                 && matches!(fault, WorldFault::OperatorDegraded { operator: o, .. } if o == operator)
         })
     }

@@ -4,12 +4,12 @@ use chrono::{DateTime, Utc};
 use semver::Version;
 use serde_json::Value;
 
-use super::mirror::News;
-use super::{Controller, Cx};
+use super::informer::ChangeSet;
+use super::{Controller, ReconcileContext};
 use crate::store::resources::{CLOUDCREDENTIALS, CLUSTEROPERATORS, CLUSTERSERVICEVERSIONS, CLUSTERVERSIONS, SECRETS};
 use crate::world::config::PROPERTIES;
 use crate::world::graph::{kubernetes, ordinal, parse, release};
-use crate::world::json::{Said, annotation, name, namespace, set_condition, text};
+use crate::world::json::{ConditionValue, annotation, name, namespace, set_condition, text};
 
 /// The minor release since which OLM names the largest release that an operator supports.
 const NAMES_LARGEST_SINCE: u64 = 18;
@@ -17,40 +17,40 @@ const NAMES_LARGEST_SINCE: u64 = 18;
 const FEW: usize = 3;
 
 /// Keeps `Upgradeable` of the operators that judge other objects.
-pub(super) struct Gates;
+pub(super) struct UpgradeableController;
 
-impl Controller for Gates {
+impl Controller for UpgradeableController {
     fn name(&self) -> &'static str {
         "gates"
     }
 
-    fn concerns(&self, news: &News) -> bool {
-        !news.nodes.is_empty()
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
+        !change_set.nodes.is_empty()
             || [&CLUSTERSERVICEVERSIONS, &CLOUDCREDENTIALS, &CLUSTEROPERATORS, &CLUSTERVERSIONS, &SECRETS]
                 .iter()
-                .any(|r| news.of(r))
+                .any(|r| change_set.of(r))
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
-        judge(cx, "operator-lifecycle-manager", |version| olm(cx, version));
-        judge(cx, "cloud-credential", |_| credentials(cx));
-        judge(cx, "kube-apiserver", |version| kubelets(cx, version));
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
+        sync_upgradeable(cx, "operator-lifecycle-manager", |version| olm(cx, version));
+        sync_upgradeable(cx, "cloud-credential", |_| credentials(cx));
+        sync_upgradeable(cx, "kube-apiserver", |version| kubelets(cx, version));
         None
     }
 }
 
 /// Sets `Upgradeable` of an operator by what `verdict` says of the version it runs; an objection of the shape stays.
-fn judge(cx: &Cx<'_>, operator: &str, verdict: impl Fn(&Version) -> Option<Said>) {
+fn sync_upgradeable(cx: &ReconcileContext<'_>, operator: &str, verdict: impl Fn(&Version) -> Option<ConditionValue>) {
     let scripted = cx.shared.shape.not_upgradeable.iter().any(|o| o.operator == operator);
     let Some(object) = cx.store.get(&CLUSTEROPERATORS, None, operator).filter(|_| !scripted) else { return };
     let version = object["status"]["versions"].as_array().into_iter().flatten().find(|v| v["name"] == "operator");
     let version = parse(version.map_or("", |v| text(v, "/version")));
-    let said = verdict(&version).unwrap_or_else(|| Said::new("True", "AsExpected", "All is well"));
-    cx.modify(&CLUSTEROPERATORS, None, operator, |o| set_condition(o, "Upgradeable", &said, cx.now));
+    let reported = verdict(&version).unwrap_or_else(|| ConditionValue::new("True", "AsExpected", "All is well"));
+    cx.modify(&CLUSTEROPERATORS, None, operator, |o| set_condition(o, "Upgradeable", &reported, cx.now));
 }
 
 /// What OLM installed may name the largest release that it supports; a limit that can't be read counts as one that is reached.
-fn olm(cx: &Cx<'_>, version: &Version) -> Option<Said> {
+fn olm(cx: &ReconcileContext<'_>, version: &Version) -> Option<ConditionValue> {
     let running = ordinal(version);
     let newer = running >= NAMES_LARGEST_SINCE;
     let sentence = |csv: &Value| {
@@ -76,7 +76,7 @@ fn olm(cx: &Cx<'_>, version: &Version) -> Option<Said> {
     } else {
         format!("ClusterServiceVersions blocking cluster upgrade: {}", blocking.join(","))
     };
-    Some(Said::new("False", "IncompatibleOperatorsInstalled", message))
+    Some(ConditionValue::new("False", "IncompatibleOperatorsInstalled", message))
 }
 
 /// The `olm.maxOpenShiftVersion` of a ClusterServiceVersion, which has two numbers; or why it is none.
@@ -95,7 +95,7 @@ fn limit(csv: &Value) -> Option<Result<Version, String>> {
     })
 }
 
-fn credentials(cx: &Cx<'_>) -> Option<Said> {
+fn credentials(cx: &ReconcileContext<'_>) -> Option<ConditionValue> {
     const PROMISE: &str = "cloudcredential.openshift.io/upgradeable-to";
     let object = cx.store.get(&CLOUDCREDENTIALS, None, "cluster")?;
     let cluster = cx.store.get(&CLUSTERVERSIONS, None, "version")?;
@@ -112,7 +112,7 @@ fn credentials(cx: &Cx<'_>) -> Option<Said> {
         "Upgradeable annotation {PROMISE} on cloudcredential.operator.openshift.io/cluster object needs updating before upgrade. See \
          Manually Creating IAM documentation for instructions on preparing a cluster for upgrade."
     );
-    Some(Said::new("False", "MissingUpgradeableAnnotation", message))
+    Some(ConditionValue::new("False", "MissingUpgradeableAnnotation", message))
 }
 
 /// Major and minor version of a text with or without a `v` and a patch version; none when it has no such beginning.
@@ -122,11 +122,11 @@ fn minor_release(text: &str) -> Option<(u64, u64)> {
 }
 
 /// The operator can't make or hand on credentials without the cloud's own.
-fn missing_root(cx: &Cx<'_>) -> Option<Said> {
+fn missing_root(cx: &ReconcileContext<'_>) -> Option<ConditionValue> {
     let secret = cx.shared.shape.platform.root_secret()?;
     cx.store.get(&SECRETS, Some("kube-system"), secret).is_none().then(|| {
         let message = format!("Parent credentials secret must be restored prior to upgrade: kube-system/{secret}");
-        Said::new("False", "MissingRootCredential", message)
+        ConditionValue::new("False", "MissingRootCredential", message)
     })
 }
 
@@ -141,10 +141,11 @@ fn supported_skew(major: u64, minor: u64) -> u64 {
 }
 
 /// The next release must support the kubelets that there are.
-fn kubelets(cx: &Cx<'_>, version: &Version) -> Option<Said> {
+fn kubelets(cx: &ReconcileContext<'_>, version: &Version) -> Option<ConditionValue> {
     let api = kubernetes(ordinal(version));
     let behind = |limit: u64| -> Vec<&str> {
-        let old = cx.mirror.facts.values().filter(|node| node.kubelet.is_some_and(|kubelet| api.saturating_sub(kubelet) > limit));
+        let old =
+            cx.informer.facts.values().filter(|node| node.kubelet.is_some_and(|kubelet| api.saturating_sub(kubelet) > limit));
         old.map(|node| node.name.as_str()).collect()
     };
     let unsupported = behind(supported_skew(version.major, version.minor));
@@ -168,7 +169,7 @@ fn kubelets(cx: &Cx<'_>, version: &Version) -> Option<Said> {
         ),
     };
     let reason = format!("KubeletMinorVersion_KubeletMinorVersion{reason}");
-    Some(Said::new("False", reason, format!("KubeletMinorVersionUpgradeable: {message}")))
+    Some(ConditionValue::new("False", reason, format!("KubeletMinorVersionUpgradeable: {message}")))
 }
 
 /// Few nodes by name, many by their number.

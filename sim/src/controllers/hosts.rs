@@ -4,18 +4,18 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
 use super::fault_schedule::{ScriptedReboot, differ_by_script};
+use super::informer::{ChangeSet, Informer};
 use super::ledger::{ApiOutage, Reboot};
-use super::mirror::{Mirror, News};
-use super::{Controller, Cx, Shared, earlier, minutes};
+use super::{Controller, ReconcileContext, WorldState, earlier, minutes};
 use crate::rng::Rng;
 use crate::store::Preconditions;
 use crate::store::resources::{MACHINECONFIGS, NODENETWORKCONFIGURATIONPOLICIES, NODENETWORKSTATES, NODES, PODS};
-use crate::world::graph::Release;
-use crate::world::json::{Said, annotation, set_condition, text};
+use crate::world::graph::SimRelease;
+use crate::world::json::{ConditionValue, annotation, set_condition, text};
 use crate::world::network::Network;
 use crate::world::nodes::{beat, install, kubelet_conditions};
 use crate::world::pools::{mco, prepared_for};
-use crate::world::shape::NetworkPlugin;
+use crate::world::shape::CniPlugin;
 use crate::world::workloads::{is_probed, mark_ready};
 
 /// How long the control plane waits for a silent kubelet before it calls the node NotReady (`node-monitor-grace-period`).
@@ -31,12 +31,12 @@ const SIGMA: f64 = 0.3;
 
 /// The state of one node's hardware.
 #[derive(Clone, Debug, Default)]
-pub(super) enum Host {
+pub(super) enum SimHost {
     /// The kubelet speaks.
     #[default]
     Up,
     /// The kubelet is silent.
-    Down(Outage),
+    Down(KubeletOutage),
     /// The kubelet speaks, and finds no pod network that its host is prepared for; only another boot or plugin can help.
     Stranded,
     /// The kubelet speaks and waits for the pod network.
@@ -48,10 +48,10 @@ pub(super) enum Host {
 
 /// Why and until when a kubelet is silent.
 #[derive(Clone, Debug)]
-pub(super) struct Outage {
+pub(super) struct KubeletOutage {
     since: DateTime<Utc>,
     back_at: Option<DateTime<Utc>>,
-    cause: Cause,
+    cause: OutageCause,
     /// Whether the scenario has it boot.
     scripted: bool,
     shown: bool,
@@ -60,28 +60,28 @@ pub(super) struct Outage {
 
 /// Why a kubelet is silent.
 #[derive(Clone, Debug)]
-enum Cause {
+enum OutageCause {
     /// Nobody knows; what runs on its node stands still.
     Silence,
     /// Its node boots into this release.
-    Reboot(Release),
+    Reboot(SimRelease),
     /// Its node has no power.
     NoPower,
 }
 
-impl Outage {
+impl KubeletOutage {
     fn new(since: DateTime<Utc>, back_at: Option<DateTime<Utc>>) -> Self {
-        Self { since, back_at, cause: Cause::Silence, scripted: false, shown: false, evicted: false }
+        Self { since, back_at, cause: OutageCause::Silence, scripted: false, shown: false, evicted: false }
     }
 
     /// Whether what ran on the node has ended, and is not only silent.
     pub(super) fn is_off(&self) -> bool {
-        !matches!(self.cause, Cause::Silence)
+        !matches!(self.cause, OutageCause::Silence)
     }
 
     /// Whether nobody told what ran there to end.
     pub(super) fn is_unpowered(&self) -> bool {
-        matches!(self.cause, Cause::NoPower)
+        matches!(self.cause, OutageCause::NoPower)
     }
 
     fn due(&self) -> Option<DateTime<Utc>> {
@@ -91,42 +91,42 @@ impl Outage {
     }
 }
 
-impl Shared {
+impl WorldState {
     /// Reboots a node into a release.
-    pub(super) fn reboot(&mut self, node: &str, release: Release, now: DateTime<Utc>, rng: &mut Rng) {
+    pub(super) fn reboot(&mut self, node: &str, release: SimRelease, now: DateTime<Utc>, rng: &mut Rng) {
         let usual = minutes(rng.lognormal(self.shape.timing.reboot_minutes, SIGMA));
-        let back_at = match self.board.reboot(node, now) {
+        let back_at = match self.faults.reboot(node, now) {
             ScriptedReboot::AsUsual => Some(now + usual),
             ScriptedReboot::BackAt(at) => Some(at),
             ScriptedReboot::Never => None,
         };
-        self.silence(node, Outage { cause: Cause::Reboot(release), ..Outage::new(now, back_at) });
+        self.silence(node, KubeletOutage { cause: OutageCause::Reboot(release), ..KubeletOutage::new(now, back_at) });
     }
 
     /// Silences a node's kubelet until `back_at`.
-    pub(super) fn fall_silent(&mut self, node: &str, now: DateTime<Utc>, back_at: Option<DateTime<Utc>>) {
-        self.silence(node, Outage::new(now, back_at));
+    pub(super) fn stop_kubelet(&mut self, node: &str, now: DateTime<Utc>, back_at: Option<DateTime<Utc>>) {
+        self.silence(node, KubeletOutage::new(now, back_at));
     }
 
     /// Takes a node's power away until `back_at`.
     pub(super) fn lose_power(&mut self, node: &str, now: DateTime<Utc>, back_at: Option<DateTime<Utc>>) {
-        self.silence(node, Outage { cause: Cause::NoPower, ..Outage::new(now, back_at) });
+        self.silence(node, KubeletOutage { cause: OutageCause::NoPower, ..KubeletOutage::new(now, back_at) });
         self.wake("central");
     }
 
-    fn silence(&mut self, node: &str, outage: Outage) {
+    fn silence(&mut self, node: &str, outage: KubeletOutage) {
         // Where the only node is silent, nobody is left to notice.
         let alone = self.hosts.len() == 1;
-        let outage = Outage { shown: alone, evicted: alone, ..outage };
-        self.hosts.insert(node.to_owned(), Host::Down(outage));
+        let outage = KubeletOutage { shown: alone, evicted: alone, ..outage };
+        self.hosts.insert(node.to_owned(), SimHost::Down(outage));
         self.wake("kubelets");
     }
 
     /// Starts the reboots that nodes were told to make by themselves; a unit that names another boot does nothing.
-    fn reboot_by_units(&mut self, cx_now: DateTime<Utc>, mirror: &Mirror, rng: &mut Rng) {
+    fn reboot_by_units(&mut self, cx_now: DateTime<Utc>, informer: &Informer, rng: &mut Rng) {
         for (node, unit) in self.units.take_due(cx_now) {
-            let Some(object) = mirror.nodes.get(&node) else { continue };
-            let is_up = matches!(self.hosts.get(&node), Some(Host::Up | Host::Starting { .. } | Host::Stranded));
+            let Some(object) = informer.nodes.get(&node) else { continue };
+            let is_up = matches!(self.hosts.get(&node), Some(SimHost::Up | SimHost::Starting { .. } | SimHost::Stranded));
             let boot_id = text(object, "/status/nodeInfo/bootID");
             if (is_up || unit.hard) && unit.boot_id.is_none_or(|named| named == boot_id) {
                 let release = self.installed(object);
@@ -136,15 +136,15 @@ impl Shared {
     }
 
     /// The release that a node runs.
-    fn installed(&self, node: &Value) -> Release {
+    fn installed(&self, node: &Value) -> SimRelease {
         let kubelet = text(node, "/status/nodeInfo/kubeletVersion");
         let known = self.graph.releases.iter().find(|release| release.kubelet() == kubelet).cloned();
-        known.unwrap_or_else(|| Release::unlisted(&self.shape.version))
+        known.unwrap_or_else(|| SimRelease::unlisted(&self.shape.version))
     }
 
     /// Whether a node's kubelet speaks.
     pub(super) fn is_up(&self, node: &str) -> bool {
-        matches!(self.hosts.get(node), Some(Host::Up))
+        matches!(self.hosts.get(node), Some(SimHost::Up))
     }
 }
 
@@ -161,18 +161,20 @@ impl Kubelets {
     }
 
     /// Takes the API away while control-plane nodes reboot, where the shape says so, and brings it back.
-    fn follow_api(&mut self, cx: &mut Cx<'_>) {
+    fn follow_api(&mut self, cx: &mut ReconcileContext<'_>) {
         let single = cx.shared.shape.control_plane == 1;
         let takes = single || cx.shared.shape.api_outage_on_master_reboot;
-        let away = |host: &Host| match host {
-            Host::Down(outage) => matches!(outage.cause, Cause::Reboot(_)) && (single || cx.now < outage.since + FAILOVER),
-            Host::Starting { .. } => single,
-            Host::Up | Host::Stranded => false,
+        let away = |host: &SimHost| match host {
+            SimHost::Down(outage) => {
+                matches!(outage.cause, OutageCause::Reboot(_)) && (single || cx.now < outage.since + FAILOVER)
+            }
+            SimHost::Starting { .. } => single,
+            SimHost::Up | SimHost::Stranded => false,
         };
-        let masters = || cx.mirror.masters.iter().filter_map(|node| cx.shared.hosts.get(node));
+        let masters = || cx.informer.masters.iter().filter_map(|node| cx.shared.hosts.get(node));
         // Without most of its members, etcd answers nobody.
-        let down = masters().filter(|host| matches!(host, Host::Down(outage) if outage.is_off())).count();
-        let away = (takes && masters().any(away)) || down * 2 > masters().count() || cx.shared.board.api_away();
+        let down = masters().filter(|host| matches!(host, SimHost::Down(outage) if outage.is_off())).count();
+        let away = (takes && masters().any(away)) || down * 2 > masters().count() || cx.shared.faults.api_away();
         if away == self.api_away {
             return;
         }
@@ -186,17 +188,17 @@ impl Kubelets {
         }
     }
 
-    fn step(&mut self, cx: &mut Cx<'_>, node: &str, host: Host) -> Host {
+    fn step(&mut self, cx: &mut ReconcileContext<'_>, node: &str, host: SimHost) -> SimHost {
         let now = cx.now;
         match host {
-            Host::Up => Host::Up,
+            SimHost::Up => SimHost::Up,
             // OpenShift SDN needs no bridge.
-            Host::Stranded if !cx.shared.both_plugins && Network::read(cx.store).running == NetworkPlugin::Sdn => {
-                self.connect(cx, node, NetworkPlugin::Sdn)
+            SimHost::Stranded if !cx.shared.both_plugins && Network::read(cx.store).running == CniPlugin::Sdn => {
+                self.connect(cx, node, CniPlugin::Sdn)
             }
-            Host::Stranded => Host::Stranded,
-            Host::Down(outage) if outage.back_at.is_some_and(|at| at <= now) => self.come_back(cx, node, &outage),
-            Host::Down(mut outage) => {
+            SimHost::Stranded => SimHost::Stranded,
+            SimHost::Down(outage) if outage.back_at.is_some_and(|at| at <= now) => self.come_back(cx, node, &outage),
+            SimHost::Down(mut outage) => {
                 if !outage.shown && outage.since + GRACE <= now {
                     show_unreachable(cx, node);
                     outage.shown = true;
@@ -205,20 +207,20 @@ impl Kubelets {
                     evict_all(cx, node);
                     outage.evicted = true;
                 }
-                Host::Down(outage)
+                SimHost::Down(outage)
             }
-            Host::Starting { ready_at } if ready_at <= now => {
+            SimHost::Starting { ready_at } if ready_at <= now => {
                 show_ready(cx, node);
-                Host::Up
+                SimHost::Up
             }
-            Host::Starting { ready_at } => Host::Starting { ready_at },
+            SimHost::Starting { ready_at } => SimHost::Starting { ready_at },
         }
     }
 
-    fn come_back(&mut self, cx: &mut Cx<'_>, node: &str, outage: &Outage) -> Host {
-        let Cause::Reboot(release) = &outage.cause else {
+    fn come_back(&mut self, cx: &mut ReconcileContext<'_>, node: &str, outage: &KubeletOutage) -> SimHost {
+        let OutageCause::Reboot(release) = &outage.cause else {
             show_ready(cx, node);
-            return Host::Up;
+            return SimHost::Up;
         };
         let (boot_id, now) = (self.rng.uuid().to_string(), cx.now);
         let fresh = cx.modify(&NODES, None, node, |n| {
@@ -226,7 +228,7 @@ impl Kubelets {
             install(n, release);
             let waiting = "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady";
             kubelet_conditions(n, now);
-            set_condition(n, "Ready", &Said::new("False", "KubeletNotReady", waiting), now);
+            set_condition(n, "Ready", &ConditionValue::new("False", "KubeletNotReady", waiting), now);
             beat(n, now);
         });
         if let Some(fresh) = &fresh {
@@ -239,37 +241,37 @@ impl Kubelets {
         let network = Network::read(cx.store);
         let config = fresh.as_deref().map_or("", |node| annotation(node, &mco("desiredConfig")));
         let prepared = cx.store.get(&MACHINECONFIGS, None, config).and_then(|config| prepared_for(&config));
-        if cx.shared.board.boots_again(node) {
+        if cx.shared.faults.boots_again(node) {
             let back_at = Some(now + minutes(cx.shared.shape.timing.reboot_minutes));
-            let cause = Cause::Reboot(release.clone());
-            return Host::Down(Outage { cause, scripted: true, ..Outage::new(now, back_at) });
+            let cause = OutageCause::Reboot(release.clone());
+            return SimHost::Down(KubeletOutage { cause, scripted: true, ..KubeletOutage::new(now, back_at) });
         }
         // With both plugins deployed, multus chooses by whether the host has `br-ex`.
         let plugin = prepared.filter(|_| cx.shared.both_plugins).unwrap_or(network.running);
         // For any other plugin `configure-ovs.sh` removes `br-ex`, without which OVN-Kubernetes does not start.
-        if plugin == NetworkPlugin::Ovn && prepared.is_some_and(|found| found != plugin) {
+        if plugin == CniPlugin::Ovn && prepared.is_some_and(|found| found != plugin) {
             cx.shared.ledger().boots_without_bridge.push(node.to_owned());
-            return Host::Stranded;
+            return SimHost::Stranded;
         }
-        if plugin == NetworkPlugin::Ovn && is_held_by_policy(cx, node) {
-            return Host::Stranded;
+        if plugin == CniPlugin::Ovn && is_held_by_policy(cx, node) {
+            return SimHost::Stranded;
         }
         self.connect(cx, node, plugin)
     }
 
     /// Starts a plugin on a host that has booted.
-    fn connect(&mut self, cx: &mut Cx<'_>, node: &str, plugin: NetworkPlugin) -> Host {
+    fn connect(&mut self, cx: &mut ReconcileContext<'_>, node: &str, plugin: CniPlugin) -> SimHost {
         let was = cx.shared.plugins.insert(node.to_owned(), plugin);
         cx.shared.stranded.remove(node);
-        if was.is_some_and(|was| was != plugin) && cx.shared.board.strands_pods(node) {
+        if was.is_some_and(|was| was != plugin) && cx.shared.faults.strands_pods(node) {
             cx.shared.stranded.insert(node.to_owned());
         }
-        Host::Starting { ready_at: cx.in_seconds(self.rng.range(20..50)) }
+        SimHost::Starting { ready_at: cx.in_seconds(self.rng.range(20..50)) }
     }
 }
 
 /// Whether a policy of the hosts' network configures the interface of a host's default route, on which `br-ex` can't be made then.
-fn is_held_by_policy(cx: &Cx<'_>, node: &str) -> bool {
+fn is_held_by_policy(cx: &ReconcileContext<'_>, node: &str) -> bool {
     let Some(state) = cx.store.get(&NODENETWORKSTATES, None, node) else { return false };
     let routes = state.pointer("/status/currentState/routes/running").and_then(Value::as_array).into_iter().flatten();
     let over = routes.filter(|route| route["destination"] == "0.0.0.0/0").map(|route| text(route, "/next-hop-interface"));
@@ -281,7 +283,7 @@ fn is_held_by_policy(cx: &Cx<'_>, node: &str) -> bool {
 }
 
 /// Whether a node rebooted for nothing but a machine config that the scenario added.
-fn for_added_config(cx: &Cx<'_>, node: &Value) -> bool {
+fn for_added_config(cx: &ReconcileContext<'_>, node: &Value) -> bool {
     let config = |key: &str| cx.store.get(&MACHINECONFIGS, None, annotation(node, &mco(key)));
     let (Some(old), Some(new)) = (config("currentConfig"), config("desiredConfig")) else { return false };
     differ_by_script(&old, &new)
@@ -292,45 +294,45 @@ impl Controller for Kubelets {
         "kubelets"
     }
 
-    fn concerns(&self, news: &News) -> bool {
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
         // Pods that were placed on a node are started by it.
-        !news.nodes.is_empty()
+        !change_set.nodes.is_empty()
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
-        cx.shared.reboot_by_units(cx.now, cx.mirror, &mut self.rng);
-        let busy: Vec<(String, Host)> =
-            cx.shared.hosts.iter().filter(|(_, h)| !matches!(h, Host::Up)).map(|(n, h)| (n.clone(), h.clone())).collect();
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
+        cx.shared.reboot_by_units(cx.now, cx.informer, &mut self.rng);
+        let busy: Vec<(String, SimHost)> =
+            cx.shared.hosts.iter().filter(|(_, h)| !matches!(h, SimHost::Up)).map(|(n, h)| (n.clone(), h.clone())).collect();
         for (node, host) in busy {
             let next = self.step(cx, &node, host);
             cx.shared.hosts.insert(node, next);
         }
-        for node in &cx.news.nodes {
-            if !cx.mirror.nodes.contains_key(node) {
+        for node in &cx.change_set.nodes {
+            if !cx.informer.nodes.contains_key(node) {
                 cx.shared.hosts.remove(node);
                 collect_pods(cx, node);
             } else if !cx.shared.hosts.contains_key(node) {
-                cx.shared.hosts.insert(node.clone(), Host::Up);
+                cx.shared.hosts.insert(node.clone(), SimHost::Up);
             }
         }
-        let is_off = |host: &Host| matches!(host, Host::Down(outage) if outage.is_off());
+        let is_off = |host: &SimHost| matches!(host, SimHost::Down(outage) if outage.is_off());
         cx.shared.units.note_off(cx.shared.hosts.iter().filter(|(_, h)| is_off(h)).map(|(node, _)| node.clone()).collect());
         self.follow_api(cx);
-        let failover = |outage: &Outage| Some(outage.since + FAILOVER).filter(|at| self.api_away && *at > cx.now);
+        let failover = |outage: &KubeletOutage| Some(outage.since + FAILOVER).filter(|at| self.api_away && *at > cx.now);
         cx.shared.hosts.values().fold(cx.shared.units.next_due(), |next, host| match host {
-            Host::Up | Host::Stranded => next,
-            Host::Down(outage) => earlier(next, earlier(outage.due(), failover(outage))),
-            Host::Starting { ready_at } => earlier(next, Some(*ready_at)),
+            SimHost::Up | SimHost::Stranded => next,
+            SimHost::Down(outage) => earlier(next, earlier(outage.due(), failover(outage))),
+            SimHost::Starting { ready_at } => earlier(next, Some(*ready_at)),
         })
     }
 }
 
 const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 
-fn show_unreachable(cx: &Cx<'_>, node: &str) {
+fn show_unreachable(cx: &ReconcileContext<'_>, node: &str) {
     let now = cx.now;
     cx.modify(&NODES, None, node, |n| {
-        let silent = Said::new("Unknown", "NodeStatusUnknown", "Kubelet stopped posting node status.");
+        let silent = ConditionValue::new("Unknown", "NodeStatusUnknown", "Kubelet stopped posting node status.");
         for kind in ["MemoryPressure", "DiskPressure", "PIDPressure", "Ready"] {
             let heard = n["status"]["conditions"].as_array().and_then(|all| all.iter().find(|c| c["type"] == kind)).cloned();
             set_condition(n, kind, &silent, now);
@@ -346,7 +348,7 @@ fn show_unreachable(cx: &Cx<'_>, node: &str) {
     mark_pods(cx, node, false);
 }
 
-fn show_ready(cx: &Cx<'_>, node: &str) {
+fn show_ready(cx: &ReconcileContext<'_>, node: &str) {
     let now = cx.now;
     cx.modify(&NODES, None, node, |n| {
         remove_taints(n, UNREACHABLE);
@@ -355,8 +357,8 @@ fn show_ready(cx: &Cx<'_>, node: &str) {
     mark_pods(cx, node, true);
 }
 
-fn mark_pods(cx: &Cx<'_>, node: &str, ready: bool) {
-    for ((ns, name), pod) in cx.mirror.pods_on(node) {
+fn mark_pods(cx: &ReconcileContext<'_>, node: &str, ready: bool) {
+    for ((ns, name), pod) in cx.informer.pods_on(node) {
         // Whether a probe passes is found out by whoever probes.
         let shows = !ready || (!is_probed(&pod.object) && cx.finds_network(node, &pod.object));
         if shows && !pod.terminating && pod.ready != ready && pod.object["status"]["phase"] == "Running" {
@@ -366,9 +368,9 @@ fn mark_pods(cx: &Cx<'_>, node: &str, ready: bool) {
 }
 
 /// Deletes what does not tolerate an unreachable node; the pods stay until their kubelet confirms, or their node is gone.
-fn evict_all(cx: &Cx<'_>, node: &str) {
-    for ((ns, name), pod) in cx.mirror.pods_on(node) {
-        let leaves = pod.evictable() && !tolerates_for_ever(&pod.object);
+fn evict_all(cx: &ReconcileContext<'_>, node: &str) {
+    for ((ns, name), pod) in cx.informer.pods_on(node) {
+        let leaves = pod.evictable() && !tolerates_indefinitely(&pod.object);
         if leaves && !pod.terminating && cx.store.delete(&PODS, Some(ns), name, &Preconditions::default()).is_err() {
             tracing::debug!(ns, name, "a pod of an unreachable node was already gone");
         }
@@ -376,7 +378,7 @@ fn evict_all(cx: &Cx<'_>, node: &str) {
 }
 
 /// Whether a pod stays bound to an unreachable node however long it is.
-fn tolerates_for_ever(pod: &Value) -> bool {
+fn tolerates_indefinitely(pod: &Value) -> bool {
     let fits = |given: &Value, wanted: &str| given.is_null() || given == wanted;
     let tolerations = pod["spec"]["tolerations"].as_array().into_iter().flatten();
     tolerations
@@ -385,9 +387,9 @@ fn tolerates_for_ever(pod: &Value) -> bool {
 }
 
 /// Removes the pods of a node that is gone.
-fn collect_pods(cx: &Cx<'_>, node: &str) {
+fn collect_pods(cx: &ReconcileContext<'_>, node: &str) {
     let removal = crate::store::Removal { grace_seconds: Some(0), ..Default::default() };
-    for ((ns, name), _) in cx.mirror.pods_on(node) {
+    for ((ns, name), _) in cx.informer.pods_on(node) {
         if cx.store.delete_with(&PODS, Some(ns), name, &removal).is_err() {
             tracing::debug!(ns, name, "a pod of a removed node was already gone");
         }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 
-use super::mirror::News;
-use super::{Controller, Cx, earlier};
+use super::informer::ChangeSet;
+use super::{Controller, ReconcileContext, earlier};
 use crate::clock::rfc3339;
 use crate::rng::Rng;
 use crate::store::resources::{MACHINECONFIGPOOLS, MACHINEOSBUILDS, MACHINEOSCONFIGS};
@@ -33,11 +33,11 @@ impl Controller for Images {
         "images"
     }
 
-    fn concerns(&self, news: &News) -> bool {
-        news.of(&MACHINEOSCONFIGS) || news.of(&MACHINECONFIGPOOLS)
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
+        change_set.of(&MACHINEOSCONFIGS) || change_set.of(&MACHINECONFIGPOOLS)
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let configs = cx.store.list(&MACHINEOSCONFIGS);
         for config in &configs {
             let Some(pool) = cx.store.get(&MACHINECONFIGPOOLS, None, text(config, "/spec/machineConfigPool/name")) else {

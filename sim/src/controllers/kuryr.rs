@@ -5,17 +5,17 @@
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
-use super::mirror::{News, PodKey};
-use super::{Controller, Cx};
+use super::informer::{ChangeSet, PodKey};
+use super::{Controller, ReconcileContext};
 use crate::kuryr::cloud::{self, NamespaceNetwork};
 use crate::kuryr::objects::{self, PodPort};
 use crate::kuryr::{POD_FINALIZER, Tenant, is_connected};
-use crate::openstack::{Kind, OpenStack, Owner};
+use crate::openstack::{CloudKind, CloudOwner, OpenStack};
 use crate::store::Preconditions;
 use crate::store::resources::{INFRASTRUCTURES, KURYRNETWORKS, KURYRPORTS, PODS};
 use crate::world::json::{name, namespace, text};
 use crate::world::network::Network;
-use crate::world::shape::NetworkPlugin;
+use crate::world::shape::CniPlugin;
 
 /// Kuryr's controller.
 pub(super) struct Kuryr {
@@ -28,9 +28,9 @@ impl Kuryr {
     }
 
     /// Gives a pod that came a port, if its namespace has not enough of them already, and takes that of one that goes.
-    fn notice(&self, cx: &Cx<'_>, key: &PodKey) {
-        match cx.mirror.pod(key) {
-            Some(pod) if pod.terminating => self.let_go(cx, key, &pod.object),
+    fn on_pod_changed(&self, cx: &ReconcileContext<'_>, key: &PodKey) {
+        match cx.informer.pod(key) {
+            Some(pod) if pod.terminating => self.release_pod(cx, key, &pod.object),
             Some(pod) if !pod.node.is_empty() && is_connected(&pod.object) && !is_kept(&pod.object) => {
                 self.connect(cx, key, &pod.object, &pod.node);
             }
@@ -39,7 +39,7 @@ impl Kuryr {
         }
     }
 
-    fn let_go(&self, cx: &Cx<'_>, key: &PodKey, pod: &Value) {
+    fn release_pod(&self, cx: &ReconcileContext<'_>, key: &PodKey, pod: &Value) {
         if !is_kept(pod) {
             return;
         }
@@ -52,18 +52,18 @@ impl Kuryr {
     }
 
     /// Takes the port of a pod away, in the cluster and in the cloud.
-    fn forget(&self, cx: &Cx<'_>, key: &PodKey) {
+    fn forget(&self, cx: &ReconcileContext<'_>, key: &PodKey) {
         let Some(port) = cx.store.get(&KURYRPORTS, Some(&key.0), &key.1) else { return };
         let id = text(&port, "/status/vifs/eth0/vif/versioned_object.data/id").to_owned();
         {
             let mut state = self.openstack.lock();
-            let trunks: Vec<String> = state.all(Kind::Trunk).map(|trunk| text(trunk, "/id").to_owned()).collect();
+            let trunks: Vec<String> = state.all(CloudKind::Trunk).map(|trunk| text(trunk, "/id").to_owned()).collect();
             for trunk in trunks {
-                if let Some(subs) = state.get_mut(Kind::Trunk, &trunk).and_then(|trunk| trunk["sub_ports"].as_array_mut()) {
+                if let Some(subs) = state.get_mut(CloudKind::Trunk, &trunk).and_then(|trunk| trunk["sub_ports"].as_array_mut()) {
                     subs.retain(|sub| sub["port_id"] != id);
                 }
             }
-            state.remove(Kind::Port, &id);
+            state.remove(CloudKind::Port, &id);
         }
         cx.modify(&KURYRPORTS, Some(&key.0), &key.1, |port| port["metadata"]["finalizers"] = json!([]));
         if cx.store.delete(&KURYRPORTS, Some(&key.0), &key.1, &Preconditions::default()).is_err() {
@@ -71,7 +71,7 @@ impl Kuryr {
         }
     }
 
-    fn connect(&self, cx: &Cx<'_>, key: &PodKey, pod: &Value, node: &str) {
+    fn connect(&self, cx: &ReconcileContext<'_>, key: &PodKey, pod: &Value, node: &str) {
         let (ns, pod_name) = (key.0.as_str(), key.1.as_str());
         let Some(network) = cx.store.get(&KURYRNETWORKS, Some(ns), ns) else { return };
         let ports = cx.store.list(&KURYRPORTS);
@@ -86,11 +86,11 @@ impl Kuryr {
         let Some(trunk) = trunk_of(&state, &infra, node) else { return };
         let groups = groups_of(&state, &infra);
         let groups: Vec<&str> = groups.iter().map(String::as_str).collect();
-        let used = state.all(Kind::Port).filter(|port| port["network_id"] == made.network.as_str()).count();
+        let used = state.all(CloudKind::Port).filter(|port| port["network_id"] == made.network.as_str()).count();
         let address = cloud::address(&made, 200 + used);
         let tags = vec![format!("openshiftClusterID={infra}")];
         let project = state.project().to_owned();
-        let mut tenant = Tenant { state: &mut state, infra, owner: Owner::Kuryr, tags, at: cx.now };
+        let mut tenant = Tenant { state: &mut state, infra, owner: CloudOwner::Kuryr, tags, at: cx.now };
         let port = cloud::pod_port(&mut tenant, &made, (pod_name, &address), &trunk, &groups);
         drop(state);
         let uid = text(pod, "/metadata/uid");
@@ -105,14 +105,14 @@ impl Controller for Kuryr {
         "kuryr"
     }
 
-    fn concerns(&self, news: &News) -> bool {
-        !news.pods.is_empty()
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
+        !change_set.pods.is_empty()
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
-        if Network::read(cx.store).running == NetworkPlugin::Kuryr {
-            for key in &cx.news.pods {
-                self.notice(cx, key);
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
+        if Network::read(cx.store).running == CniPlugin::Kuryr {
+            for key in &cx.change_set.pods {
+                self.on_pod_changed(cx, key);
             }
         }
         None
@@ -133,13 +133,13 @@ fn network_of(network: &Value) -> NamespaceNetwork {
     }
 }
 
-fn trunk_of(state: &crate::openstack::State, infra: &str, node: &str) -> Option<String> {
+fn trunk_of(state: &crate::openstack::CloudState, infra: &str, node: &str) -> Option<String> {
     let wanted = format!("{infra}-{node}-trunk");
-    state.all(Kind::Trunk).find(|trunk| trunk["name"] == wanted.as_str()).map(|trunk| text(trunk, "/id").to_owned())
+    state.all(CloudKind::Trunk).find(|trunk| trunk["name"] == wanted.as_str()).map(|trunk| text(trunk, "/id").to_owned())
 }
 
-fn groups_of(state: &crate::openstack::State, infra: &str) -> Vec<String> {
+fn groups_of(state: &crate::openstack::CloudState, infra: &str) -> Vec<String> {
     let wanted = format!("{infra}-kuryr-pods-security-group");
-    let groups = state.all(Kind::SecurityGroup).filter(|group| group["name"] == wanted.as_str());
+    let groups = state.all(CloudKind::SecurityGroup).filter(|group| group["name"] == wanted.as_str());
     groups.map(|group| text(group, "/id").to_owned()).collect()
 }

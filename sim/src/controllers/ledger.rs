@@ -2,7 +2,7 @@
 
 use chrono::{DateTime, Utc};
 
-use crate::store::{Change, ChangeKind};
+use crate::store::{ChangeKind, StoreChange};
 use crate::world::json::{name, namespace};
 
 /// One reboot of one node.
@@ -121,7 +121,7 @@ impl Ledger {
         self.machine_deletions.iter().any(|deletion| deletion.by == Deleter::Scenario && deletion.node == node)
     }
 
-    pub(super) fn note(&mut self, change: &Change, now: DateTime<Utc>) {
+    pub(super) fn note(&mut self, change: &StoreChange, now: DateTime<Utc>) {
         self.changes += 1;
         let kind = match change.kind {
             ChangeKind::Added => 0_u8,

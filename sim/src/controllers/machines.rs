@@ -6,13 +6,13 @@ use std::sync::Arc;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
+use super::informer::ChangeSet;
 use super::ledger::{Deleter, MachineDeletion};
-use super::mirror::News;
-use super::{Controller, Cx, earlier};
+use super::{Controller, ReconcileContext, earlier};
 use crate::rng::Rng;
 use crate::store::Preconditions;
 use crate::store::resources::{DAEMONSETS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, MACHINES, MACHINESETS, NODES, PODS};
-use crate::world::graph::Release;
+use crate::world::graph::SimRelease;
 use crate::world::json::{condition, has_annotation, name, namespace, node_ready, selects, text, time};
 use crate::world::network::Network;
 use crate::world::nodes::{HEALTH_CHECK_PAUSED, MACHINE_API, NodePlan, machine_object, node_object};
@@ -20,7 +20,7 @@ use crate::world::pools::RELEASE;
 use crate::world::workloads::daemon_pods;
 
 /// The machine-api controllers.
-pub(super) struct Machines {
+pub(super) struct MachineController {
     rng: Rng,
     /// Machines that go away: when their instance is gone.
     leaving: BTreeMap<String, DateTime<Utc>>,
@@ -32,30 +32,33 @@ pub(super) struct Machines {
     has_looked: bool,
 }
 
-impl Machines {
+impl MachineController {
     pub(super) fn new(rng: Rng) -> Self {
         Self { rng, leaving: BTreeMap::new(), joining: BTreeMap::new(), remediated: vec![], has_looked: false }
     }
 }
 
-impl Controller for Machines {
+impl Controller for MachineController {
     fn name(&self) -> &'static str {
         "machines"
     }
 
-    fn concerns(&self, news: &News) -> bool {
-        !news.nodes.is_empty() || news.of(&MACHINES) || news.of(&MACHINEHEALTHCHECKS) || news.of(&MACHINESETS)
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
+        !change_set.nodes.is_empty()
+            || change_set.of(&MACHINES)
+            || change_set.of(&MACHINEHEALTHCHECKS)
+            || change_set.of(&MACHINESETS)
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let check = self.check_health(cx);
-        if !std::mem::replace(&mut self.has_looked, true) || cx.news.of(&MACHINES) {
+        if !std::mem::replace(&mut self.has_looked, true) || cx.change_set.of(&MACHINES) {
             for machine in cx.store.list(&MACHINES) {
                 self.follow(cx, &machine);
             }
         }
         self.leave(cx);
-        if cx.news.of(&MACHINES) || cx.news.of(&MACHINESETS) {
+        if cx.change_set.of(&MACHINES) || cx.change_set.of(&MACHINESETS) {
             self.replace(cx);
         }
         self.join(cx);
@@ -63,21 +66,21 @@ impl Controller for Machines {
     }
 }
 
-impl Machines {
+impl MachineController {
     /// Deletes machines whose node has been unhealthy for too long; returns when the next one will have been.
-    fn check_health(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
+    fn check_health(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let mut due = None;
         let checks = cx.store.list(&MACHINEHEALTHCHECKS);
         let active = checks.iter().filter(|check| !has_annotation(check, HEALTH_CHECK_PAUSED));
         // Nobody asks for machines whose nodes are well.
-        let any_unwell = cx.mirror.facts.values().any(|node| !node.ready);
+        let any_unwell = cx.informer.facts.values().any(|node| !node.ready);
         for check in active.filter(|_| any_unwell) {
             let machines = cx.store.list(&MACHINES);
             let watched: Vec<&Arc<Value>> =
                 machines.iter().filter(|m| selects(&check["spec"]["selector"], &m["metadata"]["labels"])).collect();
             let unhealthy: Vec<(&Value, DateTime<Utc>)> =
                 watched.iter().filter_map(|m| Some((&***m, unhealthy_from(cx, check, m)?))).collect();
-            if unhealthy.len() > most_unhealthy(check, watched.len()) {
+            if unhealthy.len() > max_unhealthy(check, watched.len()) {
                 // Too many at once looks like the network; the check waits until a person or time has helped.
                 continue;
             }
@@ -93,13 +96,13 @@ impl Machines {
     }
 
     /// Notices machines that are being deleted.
-    fn follow(&mut self, cx: &mut Cx<'_>, machine: &Value) {
+    fn follow(&mut self, cx: &mut ReconcileContext<'_>, machine: &Value) {
         let machine_name = name(machine).to_owned();
         if !machine["metadata"]["deletionTimestamp"].is_string() || self.leaving.contains_key(&machine_name) {
             return;
         }
         let gone_at = cx.in_seconds(self.rng.range(60..150));
-        let by = match (cx.shared.board.deleted(&machine_name), self.remediated.contains(&machine_name)) {
+        let by = match (cx.shared.faults.deleted(&machine_name), self.remediated.contains(&machine_name)) {
             (true, _) => Deleter::Scenario,
             (false, true) => Deleter::HealthCheck,
             (false, false) => Deleter::Client,
@@ -111,7 +114,7 @@ impl Machines {
     }
 
     /// Removes machines whose instance is gone, and their nodes.
-    fn leave(&mut self, cx: &Cx<'_>) {
+    fn leave(&mut self, cx: &ReconcileContext<'_>) {
         let gone: Vec<String> = self.leaving.iter().filter(|(_, at)| **at <= cx.now).map(|(m, _)| m.clone()).collect();
         for machine in gone {
             self.leaving.remove(&machine);
@@ -125,7 +128,7 @@ impl Machines {
     }
 
     /// Creates machines for sets that have too few.
-    fn replace(&mut self, cx: &Cx<'_>) {
+    fn replace(&mut self, cx: &ReconcileContext<'_>) {
         let machines = cx.store.list(&MACHINES);
         for set in cx.store.list(&MACHINESETS) {
             let wanted = set["spec"]["replicas"].as_u64().unwrap_or(0);
@@ -139,7 +142,7 @@ impl Machines {
         }
     }
 
-    fn provision(&mut self, cx: &Cx<'_>, set: &Value) {
+    fn provision(&mut self, cx: &ReconcileContext<'_>, set: &Value) {
         let machine = format!("{}-{}", name(set), self.rng.suffix());
         let (pool, zone) = pool_and_zone(cx, name(set));
         let Some(release) = initial_release(cx, &pool) else { return };
@@ -164,7 +167,7 @@ impl Machines {
     }
 
     /// Lets the nodes of new machines join, with the config that their pool has rolled out.
-    fn join(&mut self, cx: &mut Cx<'_>) {
+    fn join(&mut self, cx: &mut ReconcileContext<'_>) {
         let ready: Vec<String> = self.joining.iter().filter(|(_, at)| **at <= cx.now).map(|(m, _)| m.clone()).collect();
         for machine in ready {
             self.joining.remove(&machine);
@@ -172,7 +175,7 @@ impl Machines {
             let set = machine.rsplit_once('-').map_or("", |(set, _)| set);
             let (pool, zone) = pool_and_zone(cx, set);
             let Some((config, release)) = initial_release(cx, &pool) else { continue };
-            let taken = cx.mirror.nodes.keys().filter_map(|n| n.strip_prefix(&format!("{pool}-"))?.parse::<usize>().ok());
+            let taken = cx.informer.nodes.keys().filter_map(|n| n.strip_prefix(&format!("{pool}-"))?.parse::<usize>().ok());
             let number = taken.max().map_or(0, |n| n + 1);
             // The index chooses zone and address; the number only the name.
             let position = ["a", "b", "c"].iter().position(|z| zone.ends_with(z)).unwrap_or(0);
@@ -197,11 +200,11 @@ impl Machines {
 }
 
 /// When a machine counts as unhealthy: now, later, or never as things are.
-fn unhealthy_from(cx: &Cx<'_>, check: &Value, machine: &Value) -> Option<DateTime<Utc>> {
+fn unhealthy_from(cx: &ReconcileContext<'_>, check: &Value, machine: &Value) -> Option<DateTime<Utc>> {
     if machine["metadata"]["deletionTimestamp"].is_string() {
         return None;
     }
-    let node = cx.mirror.nodes.get(text(machine, "/status/nodeRef/name"))?;
+    let node = cx.informer.nodes.get(text(machine, "/status/nodeRef/name"))?;
     if node_ready(node) {
         return None;
     }
@@ -214,7 +217,7 @@ fn unhealthy_from(cx: &Cx<'_>, check: &Value, machine: &Value) -> Option<DateTim
     matching.min()
 }
 
-fn most_unhealthy(check: &Value, machines: usize) -> usize {
+fn max_unhealthy(check: &Value, machines: usize) -> usize {
     match &check["spec"]["maxUnhealthy"] {
         Value::Number(n) => n.as_u64().and_then(|n| usize::try_from(n).ok()).unwrap_or(usize::MAX),
         Value::String(s) => s.trim_end_matches('%').parse::<usize>().map_or(usize::MAX, |p| machines * p / 100),
@@ -243,7 +246,7 @@ pub(super) fn duration(text: &str) -> TimeDelta {
 }
 
 /// The pool and the zone that a machine set serves, from its name `INFRA-POOL-ZONE`.
-fn pool_and_zone(cx: &Cx<'_>, set: &str) -> (String, String) {
+fn pool_and_zone(cx: &ReconcileContext<'_>, set: &str) -> (String, String) {
     let pools = cx.store.list(&MACHINECONFIGPOOLS);
     let found = pools.iter().find_map(|p| {
         let (_, zone) = set.split_once(&format!("-{}-us-", name(p)))?;
@@ -253,13 +256,13 @@ fn pool_and_zone(cx: &Cx<'_>, set: &str) -> (String, String) {
 }
 
 /// The config and the release that a new node of a pool starts with.
-fn initial_release(cx: &Cx<'_>, pool: &str) -> Option<(String, Release)> {
+fn initial_release(cx: &ReconcileContext<'_>, pool: &str) -> Option<(String, SimRelease)> {
     let pool = cx.store.get(&MACHINECONFIGPOOLS, None, pool)?;
     let config = text(&pool, "/status/configuration/name").to_owned();
     let rendered = cx.store.get(&crate::store::resources::MACHINECONFIGS, None, &config)?;
     let version = rendered["metadata"]["annotations"][RELEASE].as_str()?;
     let release = cx.shared.graph.release(version).cloned();
-    Some((config, release.unwrap_or_else(|| Release::unlisted(version))))
+    Some((config, release.unwrap_or_else(|| SimRelease::unlisted(version))))
 }
 
 #[cfg(test)]

@@ -17,12 +17,12 @@ pub(crate) mod gates;
 mod guards;
 mod hosts;
 mod images;
+mod incidents;
+mod informer;
 mod kuryr;
 pub mod ledger;
 mod machines;
 mod mco;
-mod mirror;
-mod mishaps;
 mod namespaces;
 mod node_facts;
 mod remediation;
@@ -34,7 +34,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use chrono::{DateTime, TimeDelta, Utc};
-use fault_schedule::Board;
+use fault_schedule::FaultSchedule;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
@@ -47,16 +47,16 @@ use crate::openstack::OpenStack;
 use crate::rng::Rng;
 use crate::scenario::WorldFault;
 use crate::store::resources::NAMESPACES;
-use crate::store::{Resource, Store};
+use crate::store::{ResourceType, Store};
 use crate::world::CLUSTER_AGE;
-use crate::world::graph::{UpdateGraph, ordinal, parse};
+use crate::world::graph::{SimGraph, ordinal, parse};
 use crate::world::json::time;
 use crate::world::network::Network;
-use crate::world::shape::{ClusterShape, NetworkPlugin};
+use crate::world::shape::{ClusterShape, CniPlugin};
 use crate::world::signers::ClientCa;
-use hosts::Host;
+use hosts::SimHost;
+use informer::{ChangeSet, Informer};
 use ledger::Ledger;
-use mirror::{Mirror, News};
 
 /// Passes after which a round of controllers is given up for a second; only a defect makes them chase each other for so long.
 const MAX_PASSES: u32 = 10_000;
@@ -67,38 +67,38 @@ trait Controller: Send {
     fn name(&self) -> &'static str;
 
     /// Whether any of the news is for it.
-    fn concerns(&self, news: &News) -> bool;
+    fn concerns(&self, change_set: &ChangeSet) -> bool;
 
     /// Brings the cluster nearer to what it should be; returns when to look again though nothing changes.
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>>;
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>>;
 }
 
 /// What a controller works with.
-struct Cx<'a> {
+struct ReconcileContext<'a> {
     store: &'a Store,
-    mirror: &'a Mirror,
-    news: &'a News,
-    shared: &'a mut Shared,
+    informer: &'a Informer,
+    change_set: &'a ChangeSet,
+    shared: &'a mut WorldState,
     now: DateTime<Utc>,
 }
 
 /// What controllers know beside the stored objects: the hardware, the faults, the update service.
-struct Shared {
+struct WorldState {
     api: ApiService,
     shape: ClusterShape,
     /// OVN's databases, on a cluster with Kube-OVN.
     kube_ovn: Option<KubeOvn>,
-    graph: UpdateGraph,
+    graph: SimGraph,
     /// How often the update service changed what it says.
     graph_changes: usize,
     /// The same graph, where the update service reads it.
-    published: Arc<Mutex<UpdateGraph>>,
-    board: Board,
+    published: Arc<Mutex<SimGraph>>,
+    faults: FaultSchedule,
     /// The certificates that kubelets know their clients by.
     client_ca: ClientCa,
-    hosts: BTreeMap<String, Host>,
+    hosts: BTreeMap<String, SimHost>,
     /// The plugin that the pods of each node talk over since its last boot.
-    plugins: BTreeMap<String, NetworkPlugin>,
+    plugins: BTreeMap<String, CniPlugin>,
     /// Whether OpenShift SDN and OVN-Kubernetes are both deployed and connected, as in a live migration.
     both_plugins: bool,
     /// Nodes whose pods are scripted to find no network until their next boot.
@@ -113,13 +113,13 @@ struct Shared {
     wake: BTreeSet<&'static str>,
 }
 
-impl Shared {
+impl WorldState {
     fn ledger(&self) -> MutexGuard<'_, Ledger> {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Changes what the update service says.
-    fn republish(&mut self, change: impl Fn(&mut UpdateGraph)) {
+    fn republish(&mut self, change: impl Fn(&mut SimGraph)) {
         change(&mut self.graph);
         change(&mut self.published.lock().unwrap_or_else(PoisonError::into_inner));
         self.graph_changes += 1;
@@ -132,9 +132,9 @@ impl Shared {
     }
 }
 
-impl Cx<'_> {
+impl ReconcileContext<'_> {
     /// Changes an object; an object that is gone needs no change.
-    fn modify(&self, r: &Resource, ns: Option<&str>, name: &str, f: impl FnOnce(&mut Value)) -> Option<Arc<Value>> {
+    fn modify(&self, r: &ResourceType, ns: Option<&str>, name: &str, f: impl FnOnce(&mut Value)) -> Option<Arc<Value>> {
         match self.store.modify(r, ns, name, f) {
             Ok(object) => Some(object),
             Err(error) => {
@@ -145,7 +145,7 @@ impl Cx<'_> {
     }
 
     /// Creates an object; one that is there already is left alone.
-    fn create(&self, r: &Resource, object: Value) -> Option<Arc<Value>> {
+    fn create(&self, r: &ResourceType, object: Value) -> Option<Arc<Value>> {
         match self.store.create(r, object) {
             Ok(object) => Some(object),
             Err(error) => {
@@ -183,21 +183,21 @@ fn openshift(rng: &Rng) -> Vec<Box<dyn Controller>> {
     vec![
         Box::new(disruptions::Disruptions),
         Box::new(cvo::Cvo::new(rng.fork("cvo"))),
-        Box::new(gates::Gates),
-        Box::new(backup::Backup::new(rng.fork("backup"))),
+        Box::new(gates::UpgradeableController),
+        Box::new(backup::BackupController::new(rng.fork("backup"))),
         Box::new(mco::Mco::new(rng.fork("mco"))),
         Box::new(hosts::Kubelets::new(rng.fork("kubelets"))),
-        Box::new(machines::Machines::new(rng.fork("machines"))),
-        Box::new(remediation::Remediation::new(rng.fork("remediation"))),
-        Box::new(replicas::Replicas::new(rng.fork("replicas"))),
+        Box::new(machines::MachineController::new(rng.fork("machines"))),
+        Box::new(remediation::RemediationController::new(rng.fork("remediation"))),
+        Box::new(replicas::ReplicaSetController::new(rng.fork("replicas"))),
         Box::new(guards::Guards),
         Box::new(images::Images::new(rng.fork("images"))),
         Box::new(virtual_machines::VirtualMachines::new(rng.fork("virtual-machines"))),
         Box::new(databases::Databases::new(rng.fork("databases"))),
-        Box::new(budgets::Budgets::default()),
+        Box::new(budgets::BudgetController::default()),
         Box::new(certificates::Certificates::default()),
         Box::new(cno::Cno::new(rng.fork("cno"))),
-        Box::new(daemons::Daemons::asleep(rng.fork("daemons"))),
+        Box::new(daemons::DaemonSetController::asleep(rng.fork("daemons"))),
         Box::new(namespaces::Namespaces::default()),
     ]
 }
@@ -207,19 +207,19 @@ fn plain(rng: &Rng, kube_ovn: &KubeOvn) -> Vec<Box<dyn Controller>> {
     vec![
         Box::new(disruptions::Disruptions),
         Box::new(hosts::Kubelets::new(rng.fork("kubelets"))),
-        Box::new(replicas::Replicas::new(rng.fork("replicas"))),
-        Box::new(daemons::Daemons::new(rng.fork("daemons"))),
-        Box::new(budgets::Budgets::default()),
-        Box::new(central::Central::new(kube_ovn)),
+        Box::new(replicas::ReplicaSetController::new(rng.fork("replicas"))),
+        Box::new(daemons::DaemonSetController::new(rng.fork("daemons"))),
+        Box::new(budgets::BudgetController::default()),
+        Box::new(central::CentralController::new(kube_ovn)),
     ]
 }
 
 /// All controllers and what they share.
 pub(crate) struct Controllers {
     store: Store,
-    mirror: Mirror,
-    shared: Shared,
-    slots: Vec<Slot>,
+    informer: Informer,
+    shared: WorldState,
+    slots: Vec<ControllerSlot>,
     /// What shall go wrong besides what was scripted from the start.
     more_faults: mpsc::UnboundedReceiver<WorldFault>,
 }
@@ -231,7 +231,7 @@ fn client_ca(store: &Store, shape: &ClusterShape) -> ClientCa {
     ClientCa::grown(installed, shape.signer_days, ordinal(&parse(&shape.version)), installed + CLUSTER_AGE)
 }
 
-struct Slot {
+struct ControllerSlot {
     controller: Box<dyn Controller>,
     due: Option<DateTime<Utc>>,
 }
@@ -241,7 +241,7 @@ impl Controllers {
     pub(crate) fn new(
         api: ApiService,
         shape: ClusterShape,
-        published: Arc<Mutex<UpdateGraph>>,
+        published: Arc<Mutex<SimGraph>>,
         (faults, more_faults): (Vec<WorldFault>, mpsc::UnboundedReceiver<WorldFault>),
         ledger: Arc<Mutex<Ledger>>,
         (kube_ovn, openstack): (Option<&KubeOvn>, Option<&OpenStack>),
@@ -260,12 +260,12 @@ impl Controllers {
             all.push(Box::new(cloud_controller::CloudController::new(openstack.clone())));
         }
         // Everybody looks once at the start.
-        let slots = all.into_iter().map(|controller| Slot { controller, due: Some(started) }).collect();
-        let mirror = Mirror::new(&store);
-        let board = Board::new(faults);
-        let hosts = mirror.nodes.keys().map(|name| (name.clone(), Host::default())).collect();
-        let plugins = mirror.nodes.keys().map(|name| (name.clone(), shape.network)).collect();
-        let shared = Shared {
+        let slots = all.into_iter().map(|controller| ControllerSlot { controller, due: Some(started) }).collect();
+        let informer = Informer::new(&store);
+        let faults = FaultSchedule::new(faults);
+        let hosts = informer.nodes.keys().map(|name| (name.clone(), SimHost::default())).collect();
+        let plugins = informer.nodes.keys().map(|name| (name.clone(), shape.network)).collect();
+        let shared = WorldState {
             client_ca: client_ca(&store, &shape),
             api,
             shape,
@@ -273,7 +273,7 @@ impl Controllers {
             graph,
             graph_changes: 0,
             published,
-            board,
+            faults,
             hosts,
             plugins,
             both_plugins: false,
@@ -285,7 +285,7 @@ impl Controllers {
             switched: None,
             wake: BTreeSet::new(),
         };
-        Self { store, mirror, shared, slots, more_faults }
+        Self { store, informer, shared, slots, more_faults }
     }
 
     /// Runs for ever.
@@ -304,10 +304,10 @@ impl Controllers {
             };
             tokio::select! {
                 () = timer => {}
-                () = units.news.notified() => self.shared.wake("kubelets"),
+                () = units.changed.notified() => self.shared.wake("kubelets"),
                 alive = changes.changed() => if alive.is_err() { return },
                 Some(fault) = self.more_faults.recv() => {
-                    self.shared.board.add(fault);
+                    self.shared.faults.add(fault);
                     self.shared.wake("disruptions");
                 }
             }
@@ -316,22 +316,28 @@ impl Controllers {
 
     /// Lets controllers react to each other until none has anything to do now; returns when the next one has.
     fn settle(&mut self) -> Option<DateTime<Utc>> {
-        let mut news = self.catch_up();
+        let mut change_set = self.catch_up();
         for _ in 0..MAX_PASSES {
             let now = self.store.clock().now();
             let wake = std::mem::take(&mut self.shared.wake);
             let mut ran = false;
             for slot in &mut self.slots {
                 let due = slot.due.is_some_and(|at| at <= now);
-                if !due && !wake.contains(slot.controller.name()) && !slot.controller.concerns(&news) {
+                if !due && !wake.contains(slot.controller.name()) && !slot.controller.concerns(&change_set) {
                     continue;
                 }
                 ran = true;
-                let mut cx = Cx { store: &self.store, mirror: &self.mirror, news: &news, shared: &mut self.shared, now };
+                let mut cx = ReconcileContext {
+                    store: &self.store,
+                    informer: &self.informer,
+                    change_set: &change_set,
+                    shared: &mut self.shared,
+                    now,
+                };
                 slot.due = slot.controller.reconcile(&mut cx);
             }
-            news = self.catch_up();
-            if !ran && news.is_empty() {
+            change_set = self.catch_up();
+            if !ran && change_set.is_empty() {
                 return self.slots.iter().fold(None, |next, slot| earlier(next, slot.due));
             }
         }
@@ -339,10 +345,10 @@ impl Controllers {
         Some(self.store.clock().now() + TimeDelta::seconds(1))
     }
 
-    fn catch_up(&mut self) -> News {
+    fn catch_up(&mut self) -> ChangeSet {
         let digest = Arc::clone(&self.shared.ledger);
         let now = self.store.clock().now();
-        self.mirror.catch_up(&self.store, |change| {
+        self.informer.catch_up(&self.store, |change| {
             digest.lock().unwrap_or_else(PoisonError::into_inner).note(change, now);
         })
     }

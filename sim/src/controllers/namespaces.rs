@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
-use super::mirror::News;
-use super::{Controller, Cx};
+use super::informer::ChangeSet;
+use super::{Controller, ReconcileContext};
 use crate::store::Store;
 use crate::store::resources::{self, NAMESPACES};
-use crate::world::json::{Said, set_condition};
+use crate::world::json::{ConditionValue, set_condition};
 
 /// The namespace controller.
 #[derive(Default)]
@@ -22,12 +22,12 @@ impl Controller for Namespaces {
         "namespaces"
     }
 
-    fn concerns(&self, news: &News) -> bool {
-        news.of(&NAMESPACES) || (!self.terminating.is_empty() && !news.is_empty())
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
+        change_set.of(&NAMESPACES) || (!self.terminating.is_empty() && !change_set.is_empty())
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
-        for (_, ns) in cx.news.keys(&NAMESPACES) {
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
+        for (_, ns) in cx.change_set.keys(&NAMESPACES) {
             let found = cx.store.get(&NAMESPACES, None, ns);
             if found.is_some_and(|ns| ns["metadata"]["deletionTimestamp"].is_string()) {
                 self.terminating.insert(ns.clone());
@@ -36,11 +36,11 @@ impl Controller for Namespaces {
             }
         }
         for ns in self.terminating.clone() {
-            let left = Left::in_namespace(cx.store, &ns);
+            let left = RemainingContent::in_namespace(cx.store, &ns);
             if left.objects.is_empty() {
                 self.terminating.remove(&ns);
             }
-            cx.modify(&NAMESPACES, None, &ns, |object| left.tell(object, cx.now));
+            cx.modify(&NAMESPACES, None, &ns, |object| left.write_status(object, cx.now));
         }
         None
     }
@@ -48,12 +48,12 @@ impl Controller for Namespaces {
 
 /// How many objects are left in a namespace, by resource and by what keeps them.
 #[derive(Default)]
-struct Left {
+struct RemainingContent {
     objects: BTreeMap<String, usize>,
     finalizers: BTreeMap<String, usize>,
 }
 
-impl Left {
+impl RemainingContent {
     fn in_namespace(store: &Store, ns: &str) -> Self {
         let mut left = Self::default();
         for r in resources::ALL.iter().filter(|r| r.namespaced) {
@@ -69,16 +69,16 @@ impl Left {
     }
 
     /// Writes it into the namespace; one in which nothing is left goes with this write.
-    fn tell(&self, ns: &mut Value, now: DateTime<Utc>) {
+    fn write_status(&self, ns: &mut Value, now: DateTime<Utc>) {
         if self.objects.is_empty() {
             ns["spec"]["finalizers"] = json!([]);
             return;
         }
         let content = format!("Some resources are remaining: {}", counted(&self.objects, "has"));
-        set_condition(ns, "NamespaceContentRemaining", &Said::new("True", "SomeResourcesRemain", content), now);
+        set_condition(ns, "NamespaceContentRemaining", &ConditionValue::new("True", "SomeResourcesRemain", content), now);
         if !self.finalizers.is_empty() {
             let kept = format!("Some content in the namespace has finalizers remaining: {}", counted(&self.finalizers, "in"));
-            set_condition(ns, "NamespaceFinalizersRemaining", &Said::new("True", "SomeFinalizersRemain", kept), now);
+            set_condition(ns, "NamespaceFinalizersRemaining", &ConditionValue::new("True", "SomeFinalizersRemain", kept), now);
         }
     }
 }

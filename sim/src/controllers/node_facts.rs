@@ -29,9 +29,9 @@ pub(super) struct NodeFacts {
 
 impl NodeFacts {
     pub(super) fn read(node: &Value) -> Self {
-        let said = |key: &str| annotation(node, &mco(key));
+        let reported = |key: &str| annotation(node, &mco(key));
         let is = |role: &str| label(node, &format!("node-role.kubernetes.io/{role}")).is_some();
-        let same = |one: &str, other: &str| said(one) == said(other);
+        let same = |one: &str, other: &str| reported(one) == reported(other);
         Self {
             name: name(node).to_owned(),
             turn: (
@@ -43,11 +43,11 @@ impl NodeFacts {
             is_arbiter: is("arbiter"),
             ready: node_ready(node),
             cordoned: cordoned(node),
-            done: said("state") == "Done" && same("currentConfig", "desiredConfig") && same("currentImage", "desiredImage"),
-            failure: (said("state") == "Degraded").then(|| said("reason").to_owned()),
-            current_config: said("currentConfig").to_owned(),
-            desired_config: said("desiredConfig").to_owned(),
-            desired_image: said("desiredImage").to_owned(),
+            done: reported("state") == "Done" && same("currentConfig", "desiredConfig") && same("currentImage", "desiredImage"),
+            failure: (reported("state") == "Degraded").then(|| reported("reason").to_owned()),
+            current_config: reported("currentConfig").to_owned(),
+            desired_config: reported("desiredConfig").to_owned(),
+            desired_image: reported("desiredImage").to_owned(),
         }
     }
 

@@ -6,25 +6,27 @@ use std::sync::Arc;
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
+use super::informer::ChangeSet;
 use super::ledger::Remediation as Remediated;
 use super::machines::duration;
-use super::mirror::News;
-use super::{Controller, Cx, earlier};
+use super::{Controller, ReconcileContext, earlier};
 use crate::clock::rfc3339;
 use crate::rng::Rng;
 use crate::store::resources::{CLUSTERSERVICEVERSIONS, CLUSTERVERSIONS, MACHINECONFIGS, MACHINEHEALTHCHECKS, NODEHEALTHCHECKS};
-use crate::world::graph::Release;
-use crate::world::json::{Said, annotation, condition, condition_is, name, node_ready, selects, set_condition, text, time};
+use crate::world::graph::SimRelease;
+use crate::world::json::{
+    ConditionValue, annotation, condition, condition_is, name, node_ready, selects, set_condition, text, time,
+};
 use crate::world::pools::{RELEASE, mco};
 
 /// The controller behind NodeHealthChecks.
-pub(super) struct Remediation {
+pub(super) struct RemediationController {
     rng: Rng,
     /// Nodes that are being remediated, and since when.
     in_flight: BTreeMap<String, DateTime<Utc>>,
 }
 
-impl Remediation {
+impl RemediationController {
     pub(super) fn new(rng: Rng) -> Self {
         Self { rng, in_flight: BTreeMap::new() }
     }
@@ -32,7 +34,7 @@ impl Remediation {
 
 /// What a version of the operator looks at before it remediates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Restraint {
+enum RemediationPolicy {
     /// Nothing: before 0.2.
     None,
     /// Whether the control plane is being updated, and whether MachineHealthChecks watch the same nodes.
@@ -41,9 +43,9 @@ enum Restraint {
     Nodes,
 }
 
-impl Restraint {
+impl RemediationPolicy {
     /// That of the installed operator; of one before 0.10 if none is known.
-    fn installed(cx: &Cx<'_>) -> Self {
+    fn installed(cx: &ReconcileContext<'_>) -> Self {
         let operators = cx.store.list(&CLUSTERSERVICEVERSIONS);
         let version = operators.iter().find_map(|csv| name(csv).strip_prefix("node-healthcheck-operator.v"));
         let minor =
@@ -56,7 +58,7 @@ impl Restraint {
     }
 
     /// Whether an ongoing update postpones the remediation of these nodes.
-    fn postpones(self, cx: &Cx<'_>, unhealthy: &[&Value]) -> bool {
+    fn postpones(self, cx: &ReconcileContext<'_>, unhealthy: &[&Value]) -> bool {
         let moves = |node: &&&Value| annotation(node, &mco("currentConfig")) != annotation(node, &mco("desiredConfig"));
         let version = cx.store.get(&CLUSTERVERSIONS, None, "version");
         let updating = version.is_some_and(|version| condition_is(&version, "Progressing", "True"));
@@ -64,7 +66,7 @@ impl Restraint {
     }
 
     /// Whether MachineHealthChecks disable the operator: any but the one for machines that the cloud takes back.
-    fn yields(self, cx: &Cx<'_>) -> bool {
+    fn yields(self, cx: &ReconcileContext<'_>) -> bool {
         let checks = cx.store.list(&MACHINEHEALTHCHECKS);
         let of_cloud = |check: &Value| {
             let conditions = check["spec"]["unhealthyConditions"].as_array();
@@ -77,17 +79,17 @@ impl Restraint {
 /// How long a remediation is postponed because of an update.
 const POSTPONED_SECONDS: u64 = 60;
 
-impl Controller for Remediation {
+impl Controller for RemediationController {
     fn name(&self) -> &'static str {
         "remediation"
     }
 
-    fn concerns(&self, news: &News) -> bool {
-        !news.nodes.is_empty() || news.of(&NODEHEALTHCHECKS) || news.of(&MACHINEHEALTHCHECKS)
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
+        !change_set.nodes.is_empty() || change_set.of(&NODEHEALTHCHECKS) || change_set.of(&MACHINEHEALTHCHECKS)
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
-        self.in_flight.retain(|node, _| cx.mirror.nodes.get(node).is_some_and(|n| !node_ready(n)));
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
+        self.in_flight.retain(|node, _| cx.informer.nodes.get(node).is_some_and(|n| !node_ready(n)));
         let checks = cx.store.list(&NODEHEALTHCHECKS);
         let mut due = None;
         for check in &checks {
@@ -97,18 +99,18 @@ impl Controller for Remediation {
     }
 }
 
-impl Remediation {
+impl RemediationController {
     /// Remediates what a check finds unhealthy for long enough; returns when to look again.
-    fn follow(&mut self, cx: &mut Cx<'_>, check: &Value) -> Option<DateTime<Utc>> {
+    fn follow(&mut self, cx: &mut ReconcileContext<'_>, check: &Value) -> Option<DateTime<Utc>> {
         let watched: Vec<(String, Arc<Value>)> = cx
-            .mirror
+            .informer
             .nodes
             .iter()
             .filter(|(_, n)| selects(&check["spec"]["selector"], &n["metadata"]["labels"]))
             .map(|(name, n)| (name.clone(), n.clone()))
             .collect();
         let healthy = watched.iter().filter(|(_, n)| node_ready(n)).count();
-        let restraint = Restraint::installed(cx);
+        let restraint = RemediationPolicy::installed(cx);
         if restraint.yields(cx) {
             disable(cx, check);
             return None;
@@ -122,7 +124,7 @@ impl Remediation {
             .collect();
         if !unhealthy.is_empty() && restraint.postpones(cx, &unhealthy) {
             due = Some(cx.in_seconds(POSTPONED_SECONDS));
-        } else if !paused && healthy >= least_healthy(check, watched.len()) {
+        } else if !paused && healthy >= min_healthy(check, watched.len()) {
             for (node, object) in &watched {
                 match unhealthy_from(check, object).filter(|_| !self.in_flight.contains_key(node)) {
                     Some(at) if at <= cx.now => self.remediate(cx, name(check), node, object),
@@ -134,17 +136,17 @@ impl Remediation {
         due
     }
 
-    fn remediate(&mut self, cx: &mut Cx<'_>, check: &str, node: &str, object: &Value) {
+    fn remediate(&mut self, cx: &mut ReconcileContext<'_>, check: &str, node: &str, object: &Value) {
         let config = annotation(object, &mco("desiredConfig"));
         let Some(rendered) = cx.store.get(&MACHINECONFIGS, None, config) else { return };
         let version = annotation(&rendered, RELEASE).to_owned();
-        let release = cx.shared.graph.release(&version).cloned().unwrap_or(Release::unlisted(&version));
+        let release = cx.shared.graph.release(&version).cloned().unwrap_or(SimRelease::unlisted(&version));
         self.in_flight.insert(node.to_owned(), cx.now);
         cx.shared.ledger().remediations.push(Remediated { check: check.to_owned(), node: node.to_owned(), at: cx.now });
         cx.shared.reboot(node, release, cx.now, &mut self.rng);
     }
 
-    fn report(&self, cx: &Cx<'_>, check: &Value, paused: bool, watched: &[(String, Arc<Value>)], healthy: usize) {
+    fn report(&self, cx: &ReconcileContext<'_>, check: &Value, paused: bool, watched: &[(String, Arc<Value>)], healthy: usize) {
         let in_flight: BTreeMap<&String, String> = watched
             .iter()
             .filter_map(|(node, _)| self.in_flight.get_key_value(node))
@@ -165,12 +167,12 @@ impl Remediation {
 }
 
 /// Says that MachineHealthChecks watch the nodes instead.
-fn disable(cx: &Cx<'_>, check: &Value) {
+fn disable(cx: &ReconcileContext<'_>, check: &Value) {
     let message = "Custom MachineHealthCheck(s) detected, disabling NodeHealthCheck to avoid conflicts";
     cx.modify(&NODEHEALTHCHECKS, None, name(check), |c| {
         c["status"]["phase"] = json!("Disabled");
         (c["status"]["observedNodes"], c["status"]["healthyNodes"]) = (json!(0), json!(0));
-        set_condition(c, "Disabled", &Said::new("True", "ConflictingMachineHealthCheckDetected", message), cx.now);
+        set_condition(c, "Disabled", &ConditionValue::new("True", "ConflictingMachineHealthCheckDetected", message), cx.now);
     });
 }
 
@@ -185,7 +187,7 @@ fn unhealthy_from(check: &Value, node: &Value) -> Option<DateTime<Utc>> {
 }
 
 /// The nodes that must be healthy for anything to be remediated: `spec.minHealthy`, a count or a percentage.
-fn least_healthy(check: &Value, nodes: usize) -> usize {
+fn min_healthy(check: &Value, nodes: usize) -> usize {
     match &check["spec"]["minHealthy"] {
         Value::Number(n) => n.as_u64().and_then(|n| usize::try_from(n).ok()).unwrap_or(0),
         Value::String(s) => s.trim_end_matches('%').parse::<usize>().map_or(0, |p| (nodes * p).div_ceil(100)),
@@ -200,7 +202,7 @@ mod tests {
     #[test]
     fn the_least_number_of_healthy_nodes_is_rounded_up() {
         for (least, nodes, expected) in [(json!("51%"), 4, 3), (json!("100%"), 4, 4), (json!(2), 4, 2), (Value::Null, 4, 0)] {
-            assert_eq!(least_healthy(&json!({ "spec": { "minHealthy": least } }), nodes), expected, "{least}");
+            assert_eq!(min_healthy(&json!({ "spec": { "minHealthy": least } }), nodes), expected, "{least}");
         }
     }
 }

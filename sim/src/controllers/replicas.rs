@@ -7,9 +7,9 @@ use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
 use super::deployments::Deployments;
-use super::mirror::{News, Pod, PodKey};
+use super::informer::{CachedPod, ChangeSet, PodKey};
 use super::scheduler::Scheduler;
-use super::{Controller, Cx, earlier};
+use super::{Controller, ReconcileContext, earlier};
 use crate::clock::rfc3339;
 use crate::rng::Rng;
 use crate::store::Preconditions;
@@ -19,7 +19,7 @@ use crate::world::nodes::address_of;
 use crate::world::workloads::{is_probed, mark_ready, pod_of, start_on};
 
 /// Deployments, replica sets and the scheduler in one.
-pub(super) struct Replicas {
+pub(super) struct ReplicaSetController {
     rng: Rng,
     /// Pods that were placed on a node: when they are ready.
     starting: BTreeMap<PodKey, DateTime<Utc>>,
@@ -29,7 +29,7 @@ pub(super) struct Replicas {
     deployments: Deployments,
 }
 
-impl Replicas {
+impl ReplicaSetController {
     pub(super) fn new(rng: Rng) -> Self {
         Self {
             rng,
@@ -41,34 +41,34 @@ impl Replicas {
     }
 }
 
-impl Controller for Replicas {
+impl Controller for ReplicaSetController {
     fn name(&self) -> &'static str {
         "replicas"
     }
 
-    fn concerns(&self, news: &News) -> bool {
-        !news.pods.is_empty()
-            || news.of(&DEPLOYMENTS)
-            || news.of(&REPLICASETS)
-            || news.of(&STATEFULSETS)
-            || (!news.nodes.is_empty() && !self.unplaced.is_empty())
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
+        !change_set.pods.is_empty()
+            || change_set.of(&DEPLOYMENTS)
+            || change_set.of(&REPLICASETS)
+            || change_set.of(&STATEFULSETS)
+            || (!change_set.nodes.is_empty() && !self.unplaced.is_empty())
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         self.scheduler.caught_up();
         let rollouts = self.deployments.follow(cx);
-        let mut touched = cx.news.owners.clone();
-        touched.extend(cx.news.keys(&REPLICASETS).cloned());
-        touched.extend(cx.news.keys(&STATEFULSETS).cloned());
+        let mut touched = cx.change_set.owners.clone();
+        touched.extend(cx.change_set.keys(&REPLICASETS).cloned());
+        touched.extend(cx.change_set.keys(&STATEFULSETS).cloned());
         for set in &touched {
             self.fill(cx, set);
             fill_stateful(cx, set);
         }
-        for key in &cx.news.pods {
-            self.notice(cx, key);
+        for key in &cx.change_set.pods {
+            self.on_pod_changed(cx, key);
         }
         // What changed may have made room.
-        if !cx.news.nodes.is_empty() || !cx.news.pods.is_empty() {
+        if !cx.change_set.nodes.is_empty() || !cx.change_set.pods.is_empty() {
             for key in self.unplaced.clone() {
                 self.place(cx, &key);
             }
@@ -78,12 +78,12 @@ impl Controller for Replicas {
     }
 }
 
-impl Replicas {
+impl ReplicaSetController {
     /// Creates the missing pods of a replica set, deletes surplus ones, and reports.
-    fn fill(&mut self, cx: &Cx<'_>, set: &PodKey) {
+    fn fill(&mut self, cx: &ReconcileContext<'_>, set: &PodKey) {
         let Some(object) = cx.store.get(&REPLICASETS, Some(&set.0), &set.1) else { return };
         let wanted = object["spec"]["replicas"].as_u64().and_then(|n| usize::try_from(n).ok()).unwrap_or(0);
-        let alive: Vec<(&PodKey, &Pod)> = cx.mirror.pods_of(set).filter(|(_, p)| !p.terminating).collect();
+        let alive: Vec<(&PodKey, &CachedPod)> = cx.informer.pods_of(set).filter(|(_, p)| !p.terminating).collect();
         for _ in alive.len()..wanted {
             let mut pod = pod_of(&object["spec"]["template"], &set.0, &format!("{}-{}", set.1, self.rng.suffix()));
             pod["metadata"]["ownerReferences"] = json!([{ "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": set.1,
@@ -100,8 +100,8 @@ impl Replicas {
     }
 
     /// Looks at a pod that changed: places it when it is new, forgets it when it is gone.
-    fn notice(&mut self, cx: &Cx<'_>, key: &PodKey) {
-        match cx.mirror.pod(key) {
+    fn on_pod_changed(&mut self, cx: &ReconcileContext<'_>, key: &PodKey) {
+        match cx.informer.pod(key) {
             None => {
                 self.starting.remove(key);
                 self.unplaced.remove(key);
@@ -116,8 +116,8 @@ impl Replicas {
         }
     }
 
-    fn place(&mut self, cx: &Cx<'_>, key: &PodKey) {
-        let Some(pod) = cx.mirror.pod(key).filter(|p| p.node.is_empty() && !p.terminating) else {
+    fn place(&mut self, cx: &ReconcileContext<'_>, key: &PodKey) {
+        let Some(pod) = cx.informer.pod(key).filter(|p| p.node.is_empty() && !p.terminating) else {
             self.unplaced.remove(key);
             return;
         };
@@ -136,10 +136,10 @@ impl Replicas {
         }
     }
 
-    fn start_due(&mut self, cx: &Cx<'_>) {
+    fn start_due(&mut self, cx: &ReconcileContext<'_>) {
         let due: Vec<PodKey> = self.starting.iter().filter(|(_, at)| **at <= cx.now).map(|(k, _)| k.clone()).collect();
         for key in due {
-            let Some(pod) = cx.mirror.pod(&key).filter(|p| !p.terminating) else {
+            let Some(pod) = cx.informer.pod(&key).filter(|p| !p.terminating) else {
                 self.starting.remove(&key);
                 continue;
             };
@@ -149,7 +149,7 @@ impl Replicas {
             }
             self.starting.remove(&key);
             let node = pod.node.clone();
-            let address = cx.mirror.nodes.get(&node).map(|n| address_of(n).to_owned()).unwrap_or_default();
+            let address = cx.informer.nodes.get(&node).map(|n| address_of(n).to_owned()).unwrap_or_default();
             cx.modify(&PODS, Some(&key.0), &key.1, |p| {
                 start_on(p, &node, &address, &rfc3339(cx.now));
                 if is_probed(p) {
@@ -161,7 +161,7 @@ impl Replicas {
 }
 
 /// Mounts a pod's host paths, where nodes have disks. If that fails, its containers keep waiting.
-fn mount_volumes(cx: &Cx<'_>, key: &PodKey, pod: &Pod) -> bool {
+fn mount_volumes(cx: &ReconcileContext<'_>, key: &PodKey, pod: &CachedPod) -> bool {
     if cx.shared.kube_ovn.as_ref().is_none_or(|kube_ovn| kube_ovn.disks.mount(&pod.object)) {
         return true;
     }
@@ -174,13 +174,13 @@ fn mount_volumes(cx: &Cx<'_>, key: &PodKey, pod: &Pod) -> bool {
 }
 
 /// Creates the missing pods of a stateful set, each under its own name, and reports.
-fn fill_stateful(cx: &Cx<'_>, set: &PodKey) {
+fn fill_stateful(cx: &ReconcileContext<'_>, set: &PodKey) {
     let Some(object) = cx.store.get(&STATEFULSETS, Some(&set.0), &set.1) else { return };
     let wanted = object["spec"]["replicas"].as_u64().unwrap_or(0);
     let mut ready = 0;
     for ordinal in 0..wanted {
         let pod_name = format!("{}-{ordinal}", set.1);
-        if let Some(pod) = cx.mirror.pod(&(set.0.clone(), pod_name.clone())) {
+        if let Some(pod) = cx.informer.pod(&(set.0.clone(), pod_name.clone())) {
             // The name is free again when the old pod is gone.
             ready += usize::from(pod.ready && !pod.terminating);
             continue;
@@ -200,7 +200,7 @@ fn fill_stateful(cx: &Cx<'_>, set: &PodKey) {
 }
 
 /// Writes the counts of a set.
-fn report(cx: &Cx<'_>, set: &Value, total: usize, ready: usize) {
+fn report(cx: &ReconcileContext<'_>, set: &Value, total: usize, ready: usize) {
     let ns = Some(namespace(set));
     let counts = |o: &mut Value| {
         o["status"]["replicas"] = json!(total);
@@ -213,9 +213,9 @@ fn report(cx: &Cx<'_>, set: &Value, total: usize, ready: usize) {
 }
 
 /// The pods that a set gives up first: those that do not run, are not ready, cost least to delete, share their node, or are newest.
-fn surplus(alive: &[(&PodKey, &Pod)], wanted: usize) -> Vec<PodKey> {
-    let together = |pod: &Pod| alive.iter().filter(|(_, other)| other.node == pod.node).count();
-    let rank = |key: &PodKey, pod: &Pod| {
+fn surplus(alive: &[(&PodKey, &CachedPod)], wanted: usize) -> Vec<PodKey> {
+    let together = |pod: &CachedPod| alive.iter().filter(|(_, other)| other.node == pod.node).count();
+    let rank = |key: &PodKey, pod: &CachedPod| {
         let object = &pod.object;
         let cost: i64 = annotation(object, "controller.kubernetes.io/pod-deletion-cost").parse().unwrap_or(0);
         let since = condition(object, "Ready").map(|c| text(c, "/lastTransitionTime").to_owned()).unwrap_or_default();

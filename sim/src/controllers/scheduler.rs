@@ -2,17 +2,17 @@
 
 use serde_json::Value;
 
-use super::Cx;
-use super::capacity::{Amount, Load};
+use super::ReconcileContext;
+use super::capacity::{Amount, NodeLoad};
 use super::central::{crashes_on, is_central};
-use super::mirror::Pod;
+use super::informer::CachedPod;
 use crate::store::resources::{PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES};
 use crate::world::json::{cordoned, node_ready, selects, text};
 use crate::world::placement::selects_node;
 
 /// Why nodes do not take a pod, and how many for each reason.
 #[derive(Default)]
-struct Refused {
+struct FitErrors {
     selector: usize,
     volume: usize,
     apart: usize,
@@ -23,7 +23,7 @@ struct Refused {
     pods: usize,
 }
 
-impl Refused {
+impl FitErrors {
     fn sentence(&self, nodes: usize) -> String {
         let reasons = [
             (self.selector, "node(s) didn't match Pod's node affinity/selector"),
@@ -35,15 +35,15 @@ impl Refused {
             (self.memory, "Insufficient memory"),
             (self.pods, "Too many pods"),
         ];
-        let told: Vec<String> = reasons.iter().filter(|(n, _)| *n > 0).map(|(n, why)| format!("{n} {why}")).collect();
-        format!("0/{nodes} nodes are available: {}.", told.join(", "))
+        let reported: Vec<String> = reasons.iter().filter(|(n, _)| *n > 0).map(|(n, why)| format!("{n} {why}")).collect();
+        format!("0/{nodes} nodes are available: {}.", reported.join(", "))
     }
 }
 
 /// The scheduler, with the pods that it placed and that the mirror does not show on their nodes yet.
 #[derive(Debug, Default)]
 pub(super) struct Scheduler {
-    placed: Vec<(String, Pod)>,
+    placed: Vec<(String, CachedPod)>,
 }
 
 impl Scheduler {
@@ -56,13 +56,13 @@ impl Scheduler {
     ///
     /// A real scheduler knows nothing of `NODE_IPS`. This one takes the worst case, so that no test passes by luck: a pod of
     /// ovn-central goes to a node that is not a member whenever one takes it.
-    pub(super) fn choose(&mut self, cx: &Cx<'_>, ns: &str, pod: &Pod) -> Result<String, String> {
+    pub(super) fn choose(&mut self, cx: &ReconcileContext<'_>, ns: &str, pod: &CachedPod) -> Result<String, String> {
         let home = volume_home(cx, ns, &pod.object);
         let siblings = self.siblings(cx, ns, pod);
-        let mut refused = Refused::default();
+        let mut refused = FitErrors::default();
         let mut best: Option<((bool, usize, u64), &String)> = None;
         let central = is_central(&pod.object);
-        for (name, node) in &cx.mirror.nodes {
+        for (name, node) in &cx.informer.nodes {
             let load = self.load(cx, name);
             let runs = !(central && crashes_on(&pod.object, node));
             let rank = (runs, siblings.iter().filter(|n| *n == name).count(), load.pods);
@@ -75,16 +75,16 @@ impl Scheduler {
                 best = Some((rank, name));
             }
         }
-        let node = best.map(|(_, name)| name.clone()).ok_or_else(|| refused.sentence(cx.mirror.nodes.len()))?;
+        let node = best.map(|(_, name)| name.clone()).ok_or_else(|| refused.sentence(cx.informer.nodes.len()))?;
         self.placed.push((node.clone(), pod.clone()));
         Ok(node)
     }
 
     /// Whether a node has a pod that this one must not be beside, even one that is about to go.
-    fn keeps_away(&self, cx: &Cx<'_>, ns: &str, node: &str, pod: &Pod) -> bool {
+    fn keeps_away(&self, cx: &ReconcileContext<'_>, ns: &str, node: &str, pod: &CachedPod) -> bool {
         let rules = pod.object.pointer("/spec/affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution");
         let Some(rules) = rules.and_then(Value::as_array) else { return false };
-        let there = cx.mirror.pods_on(node).filter(|((other_ns, _), _)| other_ns == ns).map(|(_, other)| other);
+        let there = cx.informer.pods_on(node).filter(|((other_ns, _), _)| other_ns == ns).map(|(_, other)| other);
         let placed = self.placed.iter().filter(|(at, _)| at == node).map(|(_, other)| other);
         there.chain(placed).any(|other| {
             let labels = &other.object["metadata"]["labels"];
@@ -93,16 +93,16 @@ impl Scheduler {
     }
 
     /// The nodes of the pods that share the pod's owner, one for each.
-    fn siblings(&self, cx: &Cx<'_>, ns: &str, pod: &Pod) -> Vec<String> {
+    fn siblings(&self, cx: &ReconcileContext<'_>, ns: &str, pod: &CachedPod) -> Vec<String> {
         let Some((_, owner)) = &pod.owner else { return vec![] };
         let owner = (ns.to_owned(), owner.clone());
-        let settled = cx.mirror.pods_of(&owner).filter(|(_, p)| !p.terminating && !p.node.is_empty());
+        let settled = cx.informer.pods_of(&owner).filter(|(_, p)| !p.terminating && !p.node.is_empty());
         let placed = self.placed.iter().filter(|(_, p)| p.owner == pod.owner);
         settled.map(|(_, p)| p.node.clone()).chain(placed.map(|(node, _)| node.clone())).collect()
     }
 
-    fn load(&self, cx: &Cx<'_>, node: &str) -> Load {
-        let mut load = cx.mirror.load(node);
+    fn load(&self, cx: &ReconcileContext<'_>, node: &str) -> NodeLoad {
+        let mut load = cx.informer.load(node);
         for (_, pod) in self.placed.iter().filter(|(n, _)| n == node) {
             load.add(pod.requests);
         }
@@ -113,10 +113,10 @@ impl Scheduler {
 /// Whether a node that bears this load takes a pod; counts the reason when it doesn't.
 fn takes(
     (name, node): (&str, &Value),
-    load: Load,
-    pod: &Pod,
+    load: NodeLoad,
+    pod: &CachedPod,
     (home, crowded): (Option<&str>, bool),
-    refused: &mut Refused,
+    refused: &mut FitErrors,
 ) -> bool {
     let reason = if !admits(node, &pod.object) {
         &mut refused.selector
@@ -135,7 +135,7 @@ fn takes(
             &mut refused.cpu
         } else if needed.memory_mib > has.memory_mib {
             &mut refused.memory
-        } else if text(room, "/pods").parse().is_ok_and(|most: u64| load.pods >= most) {
+        } else if text(room, "/pods").parse().is_ok_and(|max: u64| load.pods >= max) {
             &mut refused.pods
         } else {
             return true;
@@ -168,7 +168,7 @@ pub(super) fn admits(node: &Value, pod: &Value) -> bool {
 }
 
 /// The one node that a pod's local volume lies on.
-fn volume_home(cx: &Cx<'_>, ns: &str, pod: &Value) -> Option<String> {
+fn volume_home(cx: &ReconcileContext<'_>, ns: &str, pod: &Value) -> Option<String> {
     let volumes = pod["spec"]["volumes"].as_array()?;
     volumes.iter().find_map(|v| {
         let claim = cx.store.get(&PERSISTENTVOLUMECLAIMS, Some(ns), v.pointer("/persistentVolumeClaim/claimName")?.as_str()?)?;

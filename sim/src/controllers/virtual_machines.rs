@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
-use super::mirror::{News, Pod, PodKey};
-use super::{Controller, Cx, earlier};
+use super::informer::{CachedPod, ChangeSet, PodKey};
+use super::{Controller, ReconcileContext, earlier};
 use crate::rng::Rng;
 use crate::store::Preconditions;
 use crate::store::resources::{PODS, VIRTUALMACHINEINSTANCEMIGRATIONS, VIRTUALMACHINEINSTANCES};
@@ -20,11 +20,11 @@ const COPY_SECONDS: std::ops::Range<u64> = 30..180;
 pub(super) struct VirtualMachines {
     rng: Rng,
     /// Machines that move, by namespace and name.
-    moving: BTreeMap<PodKey, Migration>,
+    moving: BTreeMap<PodKey, VmMigration>,
 }
 
 /// A live migration.
-struct Migration {
+struct VmMigration {
     name: String,
     source: PodKey,
     target: PodKey,
@@ -43,11 +43,11 @@ impl Controller for VirtualMachines {
         "virtual-machines"
     }
 
-    fn concerns(&self, news: &News) -> bool {
-        news.of(&VIRTUALMACHINEINSTANCES) || (!self.moving.is_empty() && !news.pods.is_empty())
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
+        change_set.of(&VIRTUALMACHINEINSTANCES) || (!self.moving.is_empty() && !change_set.pods.is_empty())
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         for machine in cx.store.list(&VIRTUALMACHINEINSTANCES) {
             let key = (namespace(&machine).to_owned(), name(&machine).to_owned());
             if !text(&machine, "/status/evacuationNodeName").is_empty() && !self.moving.contains_key(&key) {
@@ -65,10 +65,10 @@ impl Controller for VirtualMachines {
 }
 
 impl VirtualMachines {
-    fn start(&mut self, cx: &Cx<'_>, key: PodKey, machine: &Value) {
+    fn start(&mut self, cx: &ReconcileContext<'_>, key: PodKey, machine: &Value) {
         let node = text(machine, "/status/nodeName");
-        let runs = |pod: &Pod| annotation(&pod.object, DOMAIN) == key.1;
-        let source = cx.mirror.pods_on(node).find(|(pod, object)| pod.0 == key.0 && runs(object));
+        let runs = |pod: &CachedPod| annotation(&pod.object, DOMAIN) == key.1;
+        let source = cx.informer.pods_on(node).find(|(pod, object)| pod.0 == key.0 && runs(object));
         let Some((source, _)) = source else { return };
         let migration = format!("kubevirt-evacuation-{}", self.rng.suffix());
         cx.create(
@@ -77,13 +77,13 @@ impl VirtualMachines {
         );
         let Some(target) = cx.create(&PODS, launcher(machine, &self.rng.suffix())) else { return };
         let target = (key.0.clone(), name(&target).to_owned());
-        self.moving.insert(key, Migration { name: migration, source: source.clone(), target, copied: None });
+        self.moving.insert(key, VmMigration { name: migration, source: source.clone(), target, copied: None });
     }
 
     /// Moves a migration on; says whether it is over.
-    fn follow(&mut self, cx: &Cx<'_>, key: &PodKey) -> bool {
+    fn follow(&mut self, cx: &ReconcileContext<'_>, key: &PodKey) -> bool {
         let Some(migration) = self.moving.get_mut(key) else { return true };
-        let Some(target) = cx.mirror.pod(&migration.target) else {
+        let Some(target) = cx.informer.pod(&migration.target) else {
             // Created in this pass.
             return false;
         };

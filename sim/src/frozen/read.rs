@@ -12,7 +12,7 @@ use serde_saphyr::Spanned;
 
 use super::{FrozenCluster, FrozenError};
 use crate::api::check_object;
-use crate::store::Resource;
+use crate::store::ResourceType;
 use crate::world::json::{name, namespace, text};
 use crate::world::served_as;
 use crate::world::snapshot::{self, MAX_BYTES};
@@ -22,24 +22,24 @@ const CORRECT_IT: &str = "correct or remove that object; nothing was served";
 
 /// Where an object stands: the document, and its place in the list that the document is.
 #[derive(Clone, Copy)]
-struct Place {
+struct DocumentPosition {
     document: usize,
     item: Option<usize>,
 }
 
 /// What is wrong, and where.
-struct Fault {
-    at: Option<Place>,
+struct DocumentError {
+    at: Option<DocumentPosition>,
     message: String,
     advice: &'static str,
 }
 
-impl Fault {
+impl DocumentError {
     fn new(message: impl Into<String>, advice: &'static str) -> Self {
         Self { at: None, message: message.into(), advice }
     }
 
-    fn at(place: Place, message: impl Into<String>, advice: &'static str) -> Self {
+    fn at(place: DocumentPosition, message: impl Into<String>, advice: &'static str) -> Self {
         Self { at: Some(place), message: message.into(), advice }
     }
 }
@@ -50,18 +50,21 @@ pub(super) fn read(path: &Path) -> Result<FrozenCluster, FrozenError> {
     cluster(&text).map_err(|fault| failed(fault.at.and_then(|place| line(&text, place)), fault.message, fault.advice))
 }
 
-fn read_text(path: &Path) -> Result<String, Fault> {
-    let unreadable = |error: std::io::Error| Fault::new(error.to_string(), "check the path");
+fn read_text(path: &Path) -> Result<String, DocumentError> {
+    let unreadable = |error: std::io::Error| DocumentError::new(error.to_string(), "check the path");
     let mut bytes = Vec::new();
     // A pipe says nothing of its length, and a device may have no end.
     File::open(path).map_err(unreadable)?.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(unreadable)?;
     if bytes.len() as u64 > MAX_BYTES {
-        return Err(Fault::new(format!("it has more than {MAX_BYTES} bytes"), "leave out kinds that do not matter for updates"));
+        return Err(DocumentError::new(
+            format!("it has more than {MAX_BYTES} bytes"),
+            "leave out kinds that do not matter for updates",
+        ));
     }
-    String::from_utf8(bytes).map_err(|error| Fault::new(error.utf8_error().to_string(), WRITE_IT))
+    String::from_utf8(bytes).map_err(|error| DocumentError::new(error.utf8_error().to_string(), WRITE_IT))
 }
 
-fn cluster(text: &str) -> Result<FrozenCluster, Fault> {
+fn cluster(text: &str) -> Result<FrozenCluster, DocumentError> {
     let mut cluster = FrozenCluster::default();
     let mut places = HashMap::new();
     for (document, content) in documents(text)?.into_iter().enumerate() {
@@ -74,20 +77,20 @@ fn cluster(text: &str) -> Result<FrozenCluster, Fault> {
             let key = (resource.group, resource.plural, namespace(&object).to_owned(), name(&object).to_owned());
             if let Some(first) = places.insert(key, place) {
                 let first = line(text, first).map_or_else(String::new, |line| format!(", first on line {line}"));
-                return Err(Fault::at(place, format!("{} appears twice{first}", named(&object)), CORRECT_IT));
+                return Err(DocumentError::at(place, format!("{} appears twice{first}", named(&object)), CORRECT_IT));
             }
             cluster.objects.push((resource, object));
         }
     }
     if cluster.objects.is_empty() {
-        return Err(Fault::new("it has no objects that can be served", WRITE_IT));
+        return Err(DocumentError::new("it has no objects that can be served", WRITE_IT));
     }
     Ok(cluster)
 }
 
-fn documents(text: &str) -> Result<Vec<Value>, Fault> {
+fn documents(text: &str) -> Result<Vec<Value>, DocumentError> {
     // The first line of an error says where; what follows is the text around it.
-    let first_line = |error: String| Fault::new(error.lines().next().unwrap_or_default(), WRITE_IT);
+    let first_line = |error: String| DocumentError::new(error.lines().next().unwrap_or_default(), WRITE_IT);
     if text.trim_start().starts_with('{') {
         let documents = serde_json::Deserializer::from_str(text).into_iter();
         return documents.collect::<Result<_, _>>().map_err(|error| first_line(error.to_string()));
@@ -96,15 +99,15 @@ fn documents(text: &str) -> Result<Vec<Value>, Fault> {
 }
 
 /// The objects of a document: itself, or those of the list or the snapshot that it is.
-fn entries(document: usize, mut content: Value) -> Result<Vec<(Place, Value)>, Fault> {
-    let whole = Place { document, item: None };
+fn entries(document: usize, mut content: Value) -> Result<Vec<(DocumentPosition, Value)>, DocumentError> {
+    let whole = DocumentPosition { document, item: None };
     let listed = |items: Vec<Value>| {
-        items.into_iter().enumerate().map(|(item, object)| (Place { document, item: Some(item) }, object)).collect()
+        items.into_iter().enumerate().map(|(item, object)| (DocumentPosition { document, item: Some(item) }, object)).collect()
     };
     if content.get("windlass").is_some() {
-        snapshot::check_format(&content).map_err(|message| Fault::at(whole, message, WRITE_IT))?;
+        snapshot::check_format(&content).map_err(|message| DocumentError::at(whole, message, WRITE_IT))?;
         let objects = content.get_mut("objects").and_then(Value::as_array_mut).map(std::mem::take);
-        return objects.map(listed).ok_or_else(|| Fault::at(whole, "the snapshot has no objects", WRITE_IT));
+        return objects.map(listed).ok_or_else(|| DocumentError::at(whole, "the snapshot has no objects", WRITE_IT));
     }
     let (kind, version) = (text(&content, "/kind").to_owned(), content["apiVersion"].clone());
     match (kind.strip_suffix("List"), content.get_mut("items").map(Value::take)) {
@@ -121,17 +124,17 @@ fn entries(document: usize, mut content: Value) -> Result<Vec<(Place, Value)>, F
 }
 
 /// The type under which an object is served; none if the simulated server does not have it.
-fn resource(place: Place, object: &Value) -> Result<Option<&'static Resource>, Fault> {
+fn resource(place: DocumentPosition, object: &Value) -> Result<Option<&'static ResourceType>, DocumentError> {
     for field in ["apiVersion", "kind"] {
         if text(object, &format!("/{field}")).is_empty() {
-            return Err(Fault::at(place, format!("this is not a Kubernetes object: it has no {field}"), CORRECT_IT));
+            return Err(DocumentError::at(place, format!("this is not a Kubernetes object: it has no {field}"), CORRECT_IT));
         }
     }
     Ok(served_as(text(object, "/apiVersion"), text(object, "/kind")))
 }
 
-fn check(place: Place, resource: &Resource, object: &Value) -> Result<(), Fault> {
-    let missing = |field: &str| Fault::at(place, format!("{} has no metadata.{field}", named(object)), CORRECT_IT);
+fn check(place: DocumentPosition, resource: &ResourceType, object: &Value) -> Result<(), DocumentError> {
+    let missing = |field: &str| DocumentError::at(place, format!("{} has no metadata.{field}", named(object)), CORRECT_IT);
     if name(object).is_empty() {
         return Err(missing("name"));
     }
@@ -140,10 +143,10 @@ fn check(place: Place, resource: &Resource, object: &Value) -> Result<(), Fault>
     }
     for part in ["spec", "status"] {
         if object.get(part).is_some_and(|part| !part.is_object() && !part.is_null()) {
-            return Err(Fault::at(place, format!("{}: {part} is not a mapping", named(object)), CORRECT_IT));
+            return Err(DocumentError::at(place, format!("{}: {part} is not a mapping", named(object)), CORRECT_IT));
         }
     }
-    check_object(resource, object).map_err(|error| Fault::at(place, error.message, CORRECT_IT))
+    check_object(resource, object).map_err(|error| DocumentError::at(place, error.message, CORRECT_IT))
 }
 
 fn type_name(object: &Value) -> String {
@@ -164,7 +167,7 @@ struct Lists {
 }
 
 /// The line in which an object begins. Only asked for when something is wrong with it, since it reads the text again.
-fn line(text: &str, place: Place) -> Option<u64> {
+fn line(text: &str, place: DocumentPosition) -> Option<u64> {
     let Some(item) = place.item else {
         let documents: Vec<Spanned<IgnoredAny>> =
             serde_saphyr::from_multiple_with_options(text, snapshot::yaml_options()).ok()?;

@@ -1,6 +1,6 @@
 //! Hazards of ovn-central's rafts: F50 to F61.
 
-use super::{Hazard, as_usual, calm, of};
+use super::{Hazard, as_usual, no_faults, of};
 use crate::kube_ovn::KubeOvnShape;
 use crate::scenario::{When, WorldFault};
 use crate::world::shape::ClusterShape;
@@ -10,7 +10,7 @@ pub(super) const ALL: &[Hazard] = &[
         number: 50,
         title: "this Kube-OVN version deletes databases that list fewer servers than NODE_IPS",
         apply: |shape| kube_ovn(shape).version = "1.15.9".into(),
-        scenario: calm,
+        scenario: no_faults,
     },
     Hazard {
         number: 51,
@@ -28,7 +28,7 @@ pub(super) const ALL: &[Hazard] = &[
         number: 53,
         title: "a node still has database files of an earlier membership",
         apply: |shape| kube_ovn(shape).stale_files = true,
-        scenario: calm,
+        scenario: no_faults,
     },
     Hazard {
         number: 54,
@@ -49,19 +49,19 @@ pub(super) const ALL: &[Hazard] = &[
         number: 56,
         title: "the leader labels are on a pod that is not a leader",
         apply: |shape| kube_ovn(shape).stale_leader_labels = true,
-        scenario: calm,
+        scenario: no_faults,
     },
     Hazard {
         number: 57,
         title: "both databases list the server of a node that no longer exists",
         apply: |shape| kube_ovn(shape).ghost = true,
-        scenario: calm,
+        scenario: no_faults,
     },
     Hazard {
         number: 58,
         title: "the pods of ovs-ovn use new addresses only after they are deleted",
         apply: |shape| kube_ovn(shape).version = "1.11.0".into(),
-        scenario: calm,
+        scenario: no_faults,
     },
     Hazard {
         number: 61,

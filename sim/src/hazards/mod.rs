@@ -67,7 +67,7 @@ pub fn numbered(number: u8) -> Option<&'static Hazard> {
 fn as_usual(_: &mut ClusterShape) {}
 
 /// Nothing happens later.
-fn calm() -> Scenario {
+fn no_faults() -> Scenario {
     Scenario::calm()
 }
 
@@ -82,18 +82,18 @@ fn on(update: u32, after_minutes: f64) -> When {
 }
 
 /// Adds to an object of the shape, or adds the object.
-fn lay(shape: &mut ClusterShape, object: Value) {
+fn overlay(shape: &mut ClusterShape, object: Value) {
     shape.objects.push(object);
 }
 
 /// Adds to a node.
-fn lay_node(shape: &mut ClusterShape, name: &str, mut fields: Value) {
+fn overlay_node(shape: &mut ClusterShape, name: &str, mut fields: Value) {
     // The last node of a pool is the one that a rollout would reach last.
     let name = shape.node_named(name).unwrap_or_else(|| name.replacen('/', "-", 1));
     fields["apiVersion"] = json!("v1");
     fields["kind"] = json!("Node");
     fields["metadata"]["name"] = json!(name);
-    lay(shape, fields);
+    overlay(shape, fields);
 }
 
 #[cfg(test)]

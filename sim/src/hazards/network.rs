@@ -2,13 +2,13 @@
 
 use serde_json::json;
 
-use super::{Hazard, calm, lay, of};
+use super::{Hazard, no_faults, of, overlay};
 use crate::scenario::{When, WorldFault};
 use crate::world::egress::LOST;
-use crate::world::shape::{ClusterShape, NetworkPlugin};
+use crate::world::shape::{ClusterShape, CniPlugin};
 
 pub(super) const ALL: &[Hazard] = &[
-    Hazard { number: 36, title: "a live migration is in progress", apply: live_migration, scenario: calm },
+    Hazard { number: 36, title: "a live migration is in progress", apply: live_migration, scenario: no_faults },
     Hazard {
         number: 37,
         title: "someone cancels the migration while nodes are being prepared for it",
@@ -24,9 +24,9 @@ pub(super) const ALL: &[Hazard] = &[
                 pool.paused = true;
             }
         },
-        scenario: calm,
+        scenario: no_faults,
     },
-    Hazard { number: 39, title: "multus is never rolled out", apply: slow_multus, scenario: calm },
+    Hazard { number: 39, title: "multus is never rolled out", apply: slow_multus, scenario: no_faults },
     Hazard {
         number: 40,
         title: "the API is unavailable for most of an hour while the nodes reboot",
@@ -39,8 +39,13 @@ pub(super) const ALL: &[Hazard] = &[
         apply: of_sdn,
         scenario: || of(41, vec![WorldFault::MachineConfigAdded { when: after_switch(0.5), pool: "worker".into() }]),
     },
-    Hazard { number: 42, title: "a host network policy (nmstate) manages the default route", apply: host_policy, scenario: calm },
-    Hazard { number: 43, title: "the old plugin's namespace stays Terminating", apply: kept_namespace, scenario: calm },
+    Hazard {
+        number: 42,
+        title: "a host network policy (nmstate) manages the default route",
+        apply: host_policy,
+        scenario: no_faults,
+    },
+    Hazard { number: 43, title: "the old plugin's namespace stays Terminating", apply: kept_namespace, scenario: no_faults },
     Hazard {
         number: 44,
         title: "pods on a node get no network after the reboots",
@@ -51,9 +56,9 @@ pub(super) const ALL: &[Hazard] = &[
         number: 45,
         title: "the service network overlaps with addresses that the new plugin uses itself",
         apply: overlap,
-        scenario: calm,
+        scenario: no_faults,
     },
-    Hazard { number: 46, title: "an egress IP and an egress firewall are not migrated", apply: lost_egress, scenario: calm },
+    Hazard { number: 46, title: "an egress IP and an egress firewall are not migrated", apply: lost_egress, scenario: no_faults },
     Hazard {
         number: 47,
         title: "a load balancer of Kuryr goes into ERROR when it is deleted",
@@ -61,7 +66,7 @@ pub(super) const ALL: &[Hazard] = &[
             shape.suit_kuryr();
             shape.kuryr.stubborn_balancer = true;
         },
-        scenario: calm,
+        scenario: no_faults,
     },
     Hazard {
         number: 48,
@@ -70,9 +75,9 @@ pub(super) const ALL: &[Hazard] = &[
             shape.suit_kuryr();
             shape.kuryr.forgotten_network = true;
         },
-        scenario: calm,
+        scenario: no_faults,
     },
-    Hazard { number: 49, title: "the cluster has more than 150 nodes", apply: many_nodes, scenario: calm },
+    Hazard { number: 49, title: "the cluster has more than 150 nodes", apply: many_nodes, scenario: no_faults },
 ];
 
 /// So many minutes after the plugin was exchanged.
@@ -82,12 +87,12 @@ fn after_switch(after_minutes: f64) -> When {
 
 /// A cluster that has OpenShift SDN.
 fn of_sdn(shape: &mut ClusterShape) {
-    shape.network = NetworkPlugin::Sdn;
+    shape.network = CniPlugin::Sdn;
 }
 
 fn live_migration(shape: &mut ClusterShape) {
     of_sdn(shape);
-    lay(
+    overlay(
         shape,
         json!({ "apiVersion": "operator.openshift.io/v1", "kind": "Network", "metadata": { "name": "cluster" },
             "spec": { "migration": { "networkType": "OVNKubernetes", "mode": "Live" } } }),
@@ -103,7 +108,7 @@ fn many_nodes(shape: &mut ClusterShape) {
 
 fn slow_multus(shape: &mut ClusterShape) {
     of_sdn(shape);
-    lay(
+    overlay(
         shape,
         json!({ "apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": { "name": "multus", "namespace": "openshift-multus" },
             "spec": { "updateStrategy": { "type": "OnDelete", "rollingUpdate": null } } }),
@@ -112,7 +117,7 @@ fn slow_multus(shape: &mut ClusterShape) {
 
 fn host_policy(shape: &mut ClusterShape) {
     of_sdn(shape);
-    lay(
+    overlay(
         shape,
         json!({ "apiVersion": "nmstate.io/v1", "kind": "NodeNetworkConfigurationPolicy", "metadata": { "name": "bond0-static" },
             "spec": { "desiredState": { "interfaces": [{ "name": "bond0", "type": "bond", "mtu": 9000 }] } } }),
@@ -121,7 +126,7 @@ fn host_policy(shape: &mut ClusterShape) {
 
 fn kept_namespace(shape: &mut ClusterShape) {
     of_sdn(shape);
-    lay(
+    overlay(
         shape,
         json!({ "apiVersion": "v1", "kind": "ConfigMap",
             "metadata": { "name": "kept", "namespace": "openshift-sdn", "finalizers": ["example.com/keep"] } }),
@@ -131,7 +136,7 @@ fn kept_namespace(shape: &mut ClusterShape) {
 fn overlap(shape: &mut ClusterShape) {
     of_sdn(shape);
     let services = json!(["100.64.0.0/17"]);
-    lay(
+    overlay(
         shape,
         json!({ "apiVersion": "config.openshift.io/v1", "kind": "Network", "metadata": { "name": "cluster" },
             "spec": { "serviceNetwork": services }, "status": { "serviceNetwork": services } }),
@@ -142,6 +147,6 @@ fn lost_egress(shape: &mut ClusterShape) {
     of_sdn(shape);
     shape.egress = true;
     let lost = |kind: &str, metadata: serde_json::Value| json!({ "apiVersion": "network.openshift.io/v1", "kind": kind, "metadata": metadata });
-    lay(shape, lost("NetNamespace", json!({ "name": "mail", "annotations": { LOST: "" } })));
-    lay(shape, lost("EgressNetworkPolicy", json!({ "name": "default", "namespace": "mail", "annotations": { LOST: "" } })));
+    overlay(shape, lost("NetNamespace", json!({ "name": "mail", "annotations": { LOST: "" } })));
+    overlay(shape, lost("EgressNetworkPolicy", json!({ "name": "default", "namespace": "mail", "annotations": { LOST: "" } })));
 }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Hazard, as_usual, calm, lay, lay_node, of, on};
+use super::{Hazard, as_usual, no_faults, of, on, overlay, overlay_node};
 use crate::scenario::{Pressure, When, WorldFault};
 use crate::world::pools::mco;
 use crate::world::shape::ClusterShape;
@@ -21,9 +21,9 @@ pub(super) const ALL: &[Hazard] = &[
         number: 2,
         title: "a pod has two disruption budgets, so it can never be evicted",
         apply: two_budgets,
-        scenario: calm,
+        scenario: no_faults,
     },
-    Hazard { number: 3, title: "a node needs a rendered config that no longer exists", apply: config_gone, scenario: calm },
+    Hazard { number: 3, title: "a node needs a rendered config that no longer exists", apply: config_gone, scenario: no_faults },
     Hazard {
         number: 4,
         title: "a manually cordoned node uses up maxUnavailable",
@@ -41,7 +41,7 @@ pub(super) const ALL: &[Hazard] = &[
                 pool.paused = true;
             }
         },
-        scenario: calm,
+        scenario: no_faults,
     },
     Hazard {
         number: 6,
@@ -72,7 +72,7 @@ pub(super) const ALL: &[Hazard] = &[
             of(9, vec![WorldFault::SigningRequestPending { when: When::default(), node: "worker/1".into(), minutes: None }])
         },
     },
-    Hazard { number: 10, title: "a worker runs RHEL, which no pool updates", apply: rhel_worker, scenario: calm },
+    Hazard { number: 10, title: "a worker runs RHEL, which no pool updates", apply: rhel_worker, scenario: no_faults },
     Hazard {
         number: 11,
         title: "an interrupted update left several nodes cordoned",
@@ -82,7 +82,7 @@ pub(super) const ALL: &[Hazard] = &[
             of(11, vec![left("worker/0"), left("worker/2")])
         },
     },
-    Hazard { number: 12, title: "a node is in two custom pools", apply: two_pools, scenario: calm },
+    Hazard { number: 12, title: "a node is in two custom pools", apply: two_pools, scenario: no_faults },
     Hazard {
         number: 13,
         title: "a machine config is added during the update",
@@ -130,7 +130,7 @@ pub(super) const ALL: &[Hazard] = &[
 ];
 
 fn two_budgets(shape: &mut ClusterShape) {
-    lay(
+    overlay(
         shape,
         json!({
             "apiVersion": "policy/v1", "kind": "PodDisruptionBudget",
@@ -147,7 +147,7 @@ const GONE: &str = "0badc0ffee0ddba11deadbeef5ca1ab1";
 fn config_gone(shape: &mut ClusterShape) {
     let rendered = format!("rendered-worker-{GONE}");
     let reason = format!("machineconfig.machineconfiguration.openshift.io \"{rendered}\" not found");
-    lay_node(
+    overlay_node(
         shape,
         "worker/1",
         json!({ "metadata": { "annotations": {
@@ -157,7 +157,7 @@ fn config_gone(shape: &mut ClusterShape) {
 
 fn rhel_worker(shape: &mut ClusterShape) {
     let info = json!({ "osImage": "Red Hat Enterprise Linux 8.10 (Ootpa)", "kernelVersion": "4.18.0-553.el8_10.x86_64" });
-    lay_node(shape, "worker/1", json!({ "metadata": {}, "status": { "nodeInfo": info } }));
+    overlay_node(shape, "worker/1", json!({ "metadata": {}, "status": { "nodeInfo": info } }));
 }
 
 fn two_pools(shape: &mut ClusterShape) {
@@ -168,5 +168,5 @@ fn two_pools(shape: &mut ClusterShape) {
         shape.pools.push(crate::world::shape::PoolShape::new("infra", 0));
         "infra".to_owned()
     });
-    lay_node(shape, "gpu/0", json!({ "metadata": { "labels": { format!("node-role.kubernetes.io/{other}"): "" } } }));
+    overlay_node(shape, "gpu/0", json!({ "metadata": { "labels": { format!("node-role.kubernetes.io/{other}"): "" } } }));
 }

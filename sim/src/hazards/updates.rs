@@ -2,32 +2,37 @@
 
 use serde_json::json;
 
-use super::{Hazard, as_usual, calm, lay, lay_node, of, on};
-use crate::scenario::{Refusal, When, WorldFault};
+use super::{Hazard, as_usual, no_faults, of, on, overlay, overlay_node};
+use crate::scenario::{PayloadFailure, When, WorldFault};
 use crate::world::graph::{Applies, parse};
-use crate::world::shape::{ClusterShape, InstalledOperator, RemovedApi};
+use crate::world::shape::{ClusterShape, OperatorShape, RemovedApi};
 
 pub(super) const ALL: &[Hazard] = &[
     Hazard {
         number: 19,
         title: "a removed API is still used, and its removal is not acknowledged",
         apply: api_in_use,
-        scenario: calm,
+        scenario: no_faults,
     },
-    Hazard { number: 20, title: "an installed operator does not support the release", apply: operator_too_old, scenario: calm },
-    Hazard { number: 21, title: "the channel has no update path to the target", apply: no_way, scenario: calm },
+    Hazard {
+        number: 20,
+        title: "an installed operator does not support the release",
+        apply: operator_too_old,
+        scenario: no_faults,
+    },
+    Hazard { number: 21, title: "the channel has no update path to the target", apply: no_way, scenario: no_faults },
     Hazard {
         number: 22,
         title: "the newest intermediate release has no update path to the target",
         apply: as_usual,
-        scenario: calm,
+        scenario: no_faults,
     },
     Hazard {
         number: 23,
         title: "the release is not accepted because it can't be fetched",
         apply: as_usual,
         scenario: || {
-            let (when, reason, version) = (When::default(), Refusal::RetrievePayload, None);
+            let (when, reason, version) = (When::default(), PayloadFailure::RetrievePayload, None);
             of(23, vec![WorldFault::UpdateRefused { when, reason, version, minutes: Some(45.0) }])
         },
     },
@@ -56,7 +61,7 @@ pub(super) const ALL: &[Hazard] = &[
             )
         },
     },
-    Hazard { number: 27, title: "kubelets are too far behind the control plane", apply: old_kubelets, scenario: calm },
+    Hazard { number: 27, title: "kubelets are too far behind the control plane", apply: old_kubelets, scenario: no_faults },
     Hazard {
         number: 28,
         title: "a pool is still being updated when the update should start",
@@ -67,23 +72,23 @@ pub(super) const ALL: &[Hazard] = &[
         number: 29,
         title: "cloud credentials are managed manually, and not prepared for the next release",
         apply: by_hand,
-        scenario: calm,
+        scenario: no_faults,
     },
     Hazard {
         number: 30,
         title: "an override in the ClusterVersion excludes an object from updates",
         apply: |shape| shape.overrides = true,
-        scenario: calm,
+        scenario: no_faults,
     },
     Hazard {
         number: 31,
         title: "it is unknown whether the risk of a conditional update applies",
         apply: risk_unknown,
-        scenario: calm,
+        scenario: no_faults,
     },
-    Hazard { number: 32, title: "etcd has lost a member", apply: etcd_member_lost, scenario: calm },
-    Hazard { number: 33, title: "no backup of etcd is known", apply: as_usual, scenario: calm },
-    Hazard { number: 35, title: "a virtual machine can't be live-migrated", apply: pinned_machine, scenario: calm },
+    Hazard { number: 32, title: "etcd has lost a member", apply: etcd_member_lost, scenario: no_faults },
+    Hazard { number: 33, title: "no backup of etcd is known", apply: as_usual, scenario: no_faults },
+    Hazard { number: 35, title: "a virtual machine can't be live-migrated", apply: pinned_machine, scenario: no_faults },
 ];
 
 fn api_in_use(shape: &mut ClusterShape) {
@@ -99,7 +104,7 @@ fn api_in_use(shape: &mut ClusterShape) {
 
 fn operator_too_old(shape: &mut ClusterShape) {
     let minor = parse(&shape.version).minor;
-    shape.installed_operators.push(InstalledOperator {
+    shape.installed_operators.push(OperatorShape {
         name: "mesh-operator.v2.4.1".into(),
         namespace: "openshift-operators".into(),
         max_openshift: Some(format!("4.{minor}")),
@@ -115,11 +120,11 @@ fn no_way(shape: &mut ClusterShape) {
 
 fn old_kubelets(shape: &mut ClusterShape) {
     let kubelet = format!("v1.{}.9+1e2a8b7", parse(&shape.version).minor + 11);
-    lay_node(shape, "worker/0", json!({ "metadata": {}, "status": { "nodeInfo": { "kubeletVersion": kubelet } } }));
+    overlay_node(shape, "worker/0", json!({ "metadata": {}, "status": { "nodeInfo": { "kubeletVersion": kubelet } } }));
 }
 
 fn by_hand(shape: &mut ClusterShape) {
-    lay(
+    overlay(
         shape,
         json!({
             "apiVersion": "operator.openshift.io/v1", "kind": "CloudCredential", "metadata": { "name": "cluster" },
@@ -131,7 +136,7 @@ fn by_hand(shape: &mut ClusterShape) {
 fn risk_unknown(shape: &mut ClusterShape) {
     let mut graph = shape.update_graph();
     let minor = parse(&shape.version).minor;
-    graph.judge_risk(&format!("4.{minor}"), &format!("4.{}", minor + 1), "PrometheusCannotTell", Applies::Unknown);
+    graph.set_risk(&format!("4.{minor}"), &format!("4.{}", minor + 1), "PrometheusCannotTell", Applies::Unknown);
     shape.graph = Some(graph);
 }
 
@@ -144,7 +149,7 @@ fn etcd_member_lost(shape: &mut ClusterShape) {
                 "message": "2 of 3 members are available, master-1 is unhealthy", "lastTransitionTime": "2025-10-30T06:00:00Z" },
         ])
     };
-    lay(
+    overlay(
         shape,
         json!({
             "apiVersion": "operator.openshift.io/v1", "kind": "Etcd", "metadata": { "name": "cluster" },
@@ -158,7 +163,7 @@ fn pinned_machine(shape: &mut ClusterShape) {
     let Some(node) = shape.node_named("worker/0") else { return };
     let owner = json!({ "apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance", "name": "till-database", "uid": "1b6c2d1e",
         "controller": true });
-    lay(
+    overlay(
         shape,
         json!({
             "apiVersion": "v1", "kind": "Pod",
@@ -169,7 +174,7 @@ fn pinned_machine(shape: &mut ClusterShape) {
                 { "type": "Ready", "status": "True", "lastTransitionTime": "2025-10-30T06:00:00Z" }] },
         }),
     );
-    lay(
+    overlay(
         shape,
         json!({
             "apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance",

@@ -9,14 +9,14 @@ use crate::containers::Output;
 
 /// One of OVN's two databases.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub enum Database {
+pub enum OvnDb {
     /// `OVN_Northbound`, clients on 6641, raft on 6643.
     Northbound,
     /// `OVN_Southbound`, clients on 6642, raft on 6644.
     Southbound,
 }
 
-impl Database {
+impl OvnDb {
     /// Both, in the order in which the start script takes them.
     pub const BOTH: [Self; 2] = [Self::Northbound, Self::Southbound];
 
@@ -99,7 +99,7 @@ pub trait Backend: Send + Sync + 'static {
     fn suspend(&self, pod: &str, suspended: bool);
 
     /// Ends one server of a pod as a crash would.
-    fn crash(&self, pod: &str, database: Database);
+    fn crash(&self, pod: &str, database: OvnDb);
 
     /// Runs a command in the pod's container: `ovn-appctl`, `ovs-appctl`, `ovsdb-client`, `ovsdb-tool`, `ovn-nbctl`, `ovn-sbctl`, with
     /// the pod's paths; `None` for any other command, or if nothing runs there.

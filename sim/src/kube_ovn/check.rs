@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::objects::{CENTRAL, MONITOR};
-use super::{Database, KubeOvn};
+use super::{KubeOvn, OvnDb};
 use crate::store::resources::{DAEMONSETS, DEPLOYMENTS, NODES, PODS};
 use crate::world::json::{label, name, text};
 use crate::world::nodes::address_of;
@@ -21,7 +21,7 @@ impl KubeOvn {
         };
         let wanted: BTreeSet<String> =
             environment(&central, "NODE_IPS").iter().flat_map(|ips| ips.split(',')).map(str::to_owned).collect();
-        for database in Database::BOTH {
+        for database in OvnDb::BOTH {
             broken.extend(self.database_violations(database, &wanted).await);
         }
         for ((database, server), times) in self.accepted_kicks().into_iter().filter(|(_, times)| *times > 1) {
@@ -29,9 +29,9 @@ impl KubeOvn {
         }
         let clients = [self.store.list(&DEPLOYMENTS), self.store.list(&DAEMONSETS)].concat();
         for client in &clients {
-            let told = environment(client, "OVN_DB_IPS");
-            let told = told.map(|ips| ips.split(',').map(str::to_owned).collect::<BTreeSet<_>>());
-            if told.is_some_and(|told| told != wanted) {
+            let reported = environment(client, "OVN_DB_IPS");
+            let reported = reported.map(|ips| ips.split(',').map(str::to_owned).collect::<BTreeSet<_>>());
+            if reported.is_some_and(|reported| reported != wanted) {
                 broken.push(format!("{} does not have the addresses of ovn-central", name(client)));
             }
         }
@@ -55,7 +55,7 @@ impl KubeOvn {
         self.store.list(&NODES).iter().filter(|node| selects_node(spec, node)).map(|node| name(node).to_owned()).collect()
     }
 
-    async fn database_violations(&self, database: Database, wanted: &BTreeSet<String>) -> Vec<String> {
+    async fn database_violations(&self, database: OvnDb, wanted: &BTreeSet<String>) -> Vec<String> {
         let mut broken = Vec::new();
         let (mut leaders, mut clusters, mut answered) = (0, BTreeSet::new(), BTreeMap::new());
         for node in self.central_nodes() {
@@ -63,12 +63,12 @@ impl KubeOvn {
                 broken.push(format!("{} on {node} does not answer", database.schema()));
                 continue;
             };
-            let says =
+            let reports =
                 |key: &str| status.lines().find_map(|line| line.trim().strip_prefix(key)).unwrap_or_default().trim().to_owned();
-            leaders += usize::from(says("Role:") == "leader");
-            clusters.insert(says("Cluster ID:"));
-            if says("Status:") != "cluster member" {
-                broken.push(format!("{} on {node} is not a member: {}", database.schema(), says("Status:")));
+            leaders += usize::from(reports("Role:") == "leader");
+            clusters.insert(reports("Cluster ID:"));
+            if reports("Status:") != "cluster member" {
+                broken.push(format!("{} on {node} is not a member: {}", database.schema(), reports("Status:")));
             }
             answered.insert(node, servers(&status));
         }

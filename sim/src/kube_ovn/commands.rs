@@ -12,15 +12,15 @@ pub(crate) fn run(words: &[String], hostname: &str, find: &dyn Fn(&str) -> Optio
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let files = Files { find };
     Some(match words.as_slice() {
-        ["hostname"] => Output::said(format!("{hostname}\n")),
+        ["hostname"] => Output::success(format!("{hostname}\n")),
         ["true"] => Output::default(),
         ["ls", "-1A", "--", path] | ["ls", "-1A", path] => files.list(path),
         ["mv", "-T", "-n", "--", from, to] | ["mv", "-T", "-n", from, to] => files.rename(from, to),
         ["mkdir", "-p", "--", path] | ["mkdir", "-p", path] => files.make(path),
-        ["cat", "--", path] | ["cat", path] => files.read("cat", path).map_or_else(|failed| failed, Output::said),
+        ["cat", "--", path] | ["cat", path] => files.read("cat", path).map_or_else(|failed| failed, Output::success),
         ["sha256sum", "--", path] | ["sha256sum", path] => files
             .read("sha256sum", path)
-            .map_or_else(|failed| failed, |bytes| Output::said(format!("{}  {path}\n", sha256(&bytes)))),
+            .map_or_else(|failed| failed, |bytes| Output::success(format!("{}  {path}\n", sha256(&bytes)))),
         ["ovsdb-tool", what @ ("db-name" | "db-cid" | "db-sid" | "db-local-address"), path] => files.header(what, path)?,
         _ => return None,
     })
@@ -44,8 +44,8 @@ impl Files<'_> {
             Ok(names)
         });
         match names {
-            Ok(names) => Output::said(names.iter().flat_map(|name| [name, "\n"]).collect::<String>()),
-            Err(error) => Output::failed(2, format!("ls: cannot access '{path}': {}\n", said(&error))),
+            Ok(names) => Output::success(names.iter().flat_map(|name| [name, "\n"]).collect::<String>()),
+            Err(error) => Output::failed(2, format!("ls: cannot access '{path}': {}\n", strerror(&error))),
         }
     }
 
@@ -54,7 +54,7 @@ impl Files<'_> {
         let (old, new) = match (self.locate(from), self.locate(to)) {
             (Ok(old), Ok(new)) => (old, new),
             (Err(error), _) | (_, Err(error)) => {
-                return Output::failed(1, format!("mv: cannot stat '{from}': {}\n", said(&error)));
+                return Output::failed(1, format!("mv: cannot stat '{from}': {}\n", strerror(&error)));
             }
         };
         if !old.exists() {
@@ -65,20 +65,20 @@ impl Files<'_> {
         }
         match fs::rename(old, new) {
             Ok(()) => Output::default(),
-            Err(error) => Output::failed(1, format!("mv: cannot move '{from}' to '{to}': {}\n", said(&error))),
+            Err(error) => Output::failed(1, format!("mv: cannot move '{from}' to '{to}': {}\n", strerror(&error))),
         }
     }
 
     fn make(&self, path: &str) -> Output {
         match self.locate(path).and_then(fs::create_dir_all) {
             Ok(()) => Output::default(),
-            Err(error) => Output::failed(1, format!("mkdir: cannot create directory '{path}': {}\n", said(&error))),
+            Err(error) => Output::failed(1, format!("mkdir: cannot create directory '{path}': {}\n", strerror(&error))),
         }
     }
 
     fn read(&self, tool: &str, path: &str) -> Result<Vec<u8>, Output> {
         let bytes = self.locate(path).and_then(fs::read);
-        bytes.map_err(|error| Output::failed(1, format!("{tool}: {path}: {}\n", said(&error))))
+        bytes.map_err(|error| Output::failed(1, format!("{tool}: {path}: {}\n", strerror(&error))))
     }
 
     /// What a database's file says of itself; `None` for a file outside of every mount.
@@ -87,7 +87,7 @@ impl Files<'_> {
         let bytes = match fs::read(place) {
             Ok(bytes) => bytes,
             Err(error) => {
-                return Some(Output::failed(1, format!("ovsdb-tool: I/O error: {path}: open failed ({})\n", said(&error))));
+                return Some(Output::failed(1, format!("ovsdb-tool: I/O error: {path}: open failed ({})\n", strerror(&error))));
             }
         };
         let Some(header) = first(&bytes) else {
@@ -101,7 +101,7 @@ impl Files<'_> {
         };
         Some(header[field].as_str().map_or_else(
             || Output::failed(2, format!("{path}: cluster ID not yet known\n")),
-            |value| Output::said(format!("{value}\n")),
+            |value| Output::success(format!("{value}\n")),
         ))
     }
 }
@@ -109,7 +109,7 @@ impl Files<'_> {
 const NOT_FOUND: &str = "No such file or directory";
 
 /// As the C library says it.
-fn said(error: &io::Error) -> String {
+fn strerror(error: &io::Error) -> String {
     let known = [
         (io::ErrorKind::NotFound, NOT_FOUND),
         (io::ErrorKind::NotADirectory, "Not a directory"),

@@ -2,9 +2,9 @@
 
 use std::net::Ipv4Addr;
 
-use super::Database;
+use super::OvnDb;
 
-impl Database {
+impl OvnDb {
     /// The database's file in its directory.
     pub fn file(self) -> &'static str {
         match self {

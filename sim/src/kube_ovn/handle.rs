@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use super::containers::{Kick, OvnContainers};
 use super::disks::Disks;
 use super::model::Modelled;
 use super::objects::CENTRAL;
-use super::rooms::{Kick, Rooms};
-use super::{Backend, Database, Health, KubeOvnShape};
+use super::{Backend, Health, KubeOvnShape, OvnDb};
 use crate::containers::{Containers as _, Output};
 use crate::store::resources::PODS;
 use crate::store::{Removal, Store};
@@ -27,7 +27,7 @@ pub struct KubeOvn {
     /// The same backend, if it is a model.
     pub(crate) model: Option<Modelled>,
     pub(crate) disks: Arc<Disks>,
-    pub(crate) rooms: Arc<Rooms>,
+    pub(crate) containers: Arc<OvnContainers>,
 }
 
 impl std::fmt::Debug for KubeOvn {
@@ -64,11 +64,11 @@ impl KubeOvn {
 
     /// Runs a command in a container of a pod.
     pub async fn run(&self, pod: Arc<Value>, container: String, words: Vec<String>) -> Option<Output> {
-        self.rooms.exec(pod, container, words).await
+        self.containers.exec(pod, container, words).await
     }
 
     /// What the server of a database on a node says of itself and of the others.
-    pub async fn status(&self, node: &str, database: Database) -> Option<String> {
+    pub async fn status(&self, node: &str, database: OvnDb) -> Option<String> {
         let words = ["ovn-appctl", "-t", database.control(), "cluster/status", database.schema()];
         let output = self.exec(node, &words).await.filter(|output| output.code == 0)?;
         String::from_utf8(output.stdout).ok()
@@ -87,7 +87,7 @@ impl KubeOvn {
     }
 
     /// Ends one server on a node as a crash would.
-    pub fn crash(&self, node: &str, database: Database) {
+    pub fn crash(&self, node: &str, database: OvnDb) {
         if let Some(pod) = self.pod(node) {
             self.backend.crash(&pod, database);
         }
@@ -116,7 +116,7 @@ impl KubeOvn {
     pub fn hang(&self, node: &str, hangs: bool) {
         let Some(pod) = self.pod(node) else { return };
         match &self.model {
-            Some(model) => Database::BOTH.into_iter().for_each(|database| model.hang(&pod, database, hangs)),
+            Some(model) => OvnDb::BOTH.into_iter().for_each(|database| model.hang(&pod, database, hangs)),
             None => self.backend.suspend(&pod, hangs),
         }
     }
@@ -135,11 +135,11 @@ impl KubeOvn {
 
     /// Every command that took a server out of a database, or tried to.
     pub fn kicks(&self) -> Vec<Kick> {
-        self.rooms.kicks()
+        self.containers.kicks()
     }
 
     /// How many of them were accepted, by database and by the server as it was named.
-    pub fn accepted_kicks(&self) -> BTreeMap<(Database, String), usize> {
+    pub fn accepted_kicks(&self) -> BTreeMap<(OvnDb, String), usize> {
         let mut accepted = BTreeMap::new();
         for kick in self.kicks().into_iter().filter(|kick| kick.answer.code == 0) {
             *accepted.entry((kick.database, kick.server)).or_default() += 1;

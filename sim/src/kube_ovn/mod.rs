@@ -3,6 +3,7 @@
 pub mod backend;
 mod check;
 mod commands;
+mod containers;
 mod database;
 pub(crate) mod disks;
 mod handle;
@@ -11,7 +12,6 @@ mod model;
 mod nodes;
 pub(crate) mod objects;
 pub mod real;
-mod rooms;
 pub(crate) mod shape;
 
 use std::net::Ipv4Addr;
@@ -25,12 +25,12 @@ use crate::world::workloads::mark_ready;
 use disks::Disks;
 use objects::CENTRAL;
 
-pub use backend::{Backend, Database, Health, Member};
+pub use backend::{Backend, Health, Member, OvnDb};
+pub use containers::Kick;
+pub(crate) use containers::OvnContainers;
 pub use handle::KubeOvn;
 pub use model::Modelled;
-pub use rooms::Kick;
-pub(crate) use rooms::Rooms;
-pub use shape::{Installer, KubeOvnShape, Selection, VERSION};
+pub use shape::{InstallerShape, KubeOvnShape, MemberSelection, VERSION};
 
 /// Where the node was that is gone.
 const GHOST: Ipv4Addr = Ipv4Addr::new(172, 18, 255, 250);
@@ -41,7 +41,7 @@ pub(crate) fn install(
     shape: &ClusterShape,
     kube_ovn: &KubeOvnShape,
     backend: Option<Arc<dyn Backend>>,
-) -> Result<(Arc<Rooms>, KubeOvn), ApiError> {
+) -> Result<(Arc<OvnContainers>, KubeOvn), ApiError> {
     let disks = Disks::new(kube_ovn)
         .map_err(|error| ApiError::new(500, "InternalError", format!("can't create disks for the nodes: {error}")))?;
     let disks = Arc::new(disks);
@@ -65,11 +65,11 @@ pub(crate) fn install(
         }
         (Arc::new(model.clone()) as Arc<dyn Backend>, Some(model))
     };
-    let rooms = Arc::new(Rooms::new(Arc::clone(&backend), Arc::clone(&disks), store.clock().clone()));
+    let containers = Arc::new(OvnContainers::new(Arc::clone(&backend), Arc::clone(&disks), store.clock().clone()));
     let founders = kube_ovn.member_nodes(shape).into_iter().map(|(node, _)| node).collect();
     let shape = Arc::new(kube_ovn.clone());
-    let handle = KubeOvn { store: store.clone(), shape, founders, backend, model, disks, rooms: Arc::clone(&rooms) };
-    Ok((rooms, handle))
+    let handle = KubeOvn { store: store.clone(), shape, founders, backend, model, disks, containers: Arc::clone(&containers) };
+    Ok((containers, handle))
 }
 
 /// The members that are there from the start.

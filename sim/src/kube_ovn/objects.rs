@@ -7,12 +7,12 @@ use std::path::Path;
 use chrono::TimeDelta;
 use serde_json::{Value, json};
 
-use super::shape::{Installer, KubeOvnShape, Selection};
+use super::shape::{InstallerShape, KubeOvnShape, MemberSelection};
 use crate::store::resources::{DAEMONSETS, DEPLOYMENTS, NAMESPACES, NODES, PODS, REPLICASETS};
 use crate::world::json::name;
 use crate::world::nodes::{allocatable, capacity, kubelet_conditions};
 use crate::world::workloads::{POD_AGE, REVISION_HASH, pod_of, revision_of, start_on, template_hash};
-use crate::world::{CLUSTER_AGE, Draft, Plan};
+use crate::world::{BuildContext, CLUSTER_AGE, ObjectDraft};
 
 /// Where containers mount the directory of the databases.
 pub(crate) const DATABASES: &str = "/etc/ovn";
@@ -27,18 +27,18 @@ const LEADERS: [&str; 3] = ["ovn-nb-leader", "ovn-northd-leader", "ovn-sb-leader
 pub(crate) const KUBELET: &str = "v1.31.4";
 
 /// A Deployment or DaemonSet to be.
-struct Part {
+struct ComponentSpec {
     name: &'static str,
     namespace: String,
     selector: Value,
     template: Value,
 }
 
-impl Part {
+impl ComponentSpec {
     fn new(kube_ovn: &KubeOvnShape, name: &'static str, mut template: Value) -> Self {
         let labels = &mut template["metadata"]["labels"];
         let mut selected = json!({ "app": labels["app"] });
-        if kube_ovn.installer == Installer::ChartV2 {
+        if kube_ovn.installer == InstallerShape::ChartV2 {
             selected = json!({});
             let app = if name == "ovs-ovn" { "kube-ovn-ovs" } else { name };
             for (key, value) in [("app.kubernetes.io/name", app), ("app.kubernetes.io/part-of", "kube-ovn")] {
@@ -51,11 +51,11 @@ impl Part {
 }
 
 /// Everything, in the order in which owners come before what they own.
-pub(crate) fn drafts(plan: &mut Plan<'_>, kube_ovn: &KubeOvnShape) -> Vec<Draft> {
+pub(crate) fn drafts(plan: &mut BuildContext<'_>, kube_ovn: &KubeOvnShape) -> Vec<ObjectDraft> {
     let nodes = kube_ovn.nodes(plan.shape);
     let members = kube_ovn.member_nodes(plan.shape);
     let namespaces = BTreeSet::from(["default", "kube-node-lease", "kube-public", "kube-system", &kube_ovn.namespace]);
-    let mut all: Vec<Draft> = namespaces.into_iter().map(namespace).collect();
+    let mut all: Vec<ObjectDraft> = namespaces.into_iter().map(namespace).collect();
     for (index, (node, address)) in nodes.iter().enumerate() {
         let joined = i64::try_from(index).unwrap_or(0) * 7;
         let mut object = node_object(plan, node, *address);
@@ -63,7 +63,7 @@ pub(crate) fn drafts(plan: &mut Plan<'_>, kube_ovn: &KubeOvnShape) -> Vec<Draft>
         if index < members.len() || labels.get(key).is_some() {
             labels[key] = json!(value);
         }
-        all.push(Draft::new(NODES, object).aged(CLUSTER_AGE - TimeDelta::minutes(joined)));
+        all.push(ObjectDraft::new(NODES, object).aged(CLUSTER_AGE - TimeDelta::minutes(joined)));
     }
     let listed: Vec<String> = members.iter().map(|(_, address)| address.to_string()).collect();
     let listed = listed.join(",");
@@ -89,13 +89,13 @@ fn strategy(kube_ovn: &KubeOvnShape) -> Value {
     json!({ "type": "RollingUpdate", "rollingUpdate": { "maxSurge": 1, "maxUnavailable": 0 } })
 }
 
-fn namespace(name: &str) -> Draft {
+fn namespace(name: &str) -> ObjectDraft {
     let object = json!({ "metadata": { "name": name, "labels": { "kubernetes.io/metadata.name": name } },
         "spec": { "finalizers": ["kubernetes"] }, "status": { "phase": "Active" } });
-    Draft::new(NAMESPACES, object)
+    ObjectDraft::new(NAMESPACES, object)
 }
 
-fn node_object(plan: &mut Plan<'_>, node: &str, address: Ipv4Addr) -> Value {
+fn node_object(plan: &mut BuildContext<'_>, node: &str, address: Ipv4Addr) -> Value {
     let mut labels = json!({ "kubernetes.io/arch": "amd64", "kubernetes.io/os": "linux", "kubernetes.io/hostname": node });
     if node.starts_with("control-plane-") {
         labels["node-role.kubernetes.io/control-plane"] = json!("");
@@ -149,10 +149,10 @@ fn apart(template: &mut Value, app: &str) {
 /// Confines a template to the nodes with the members' label.
 fn confine(template: &mut Value, kube_ovn: &KubeOvnShape) {
     let ((key, value), selection) = (kube_ovn.label_parts(), kube_ovn.effective_selection());
-    if selection != Selection::Affinity {
+    if selection != MemberSelection::Affinity {
         template["spec"]["nodeSelector"][key] = json!(value);
     }
-    if selection != Selection::Selector {
+    if selection != MemberSelection::Selector {
         let requirement = match value {
             "" => json!({ "key": key, "operator": "Exists" }),
             _ => json!({ "key": key, "operator": "In", "values": [value] }),
@@ -171,7 +171,7 @@ fn member_template(kube_ovn: &KubeOvnShape, app: &str, env: &Value) -> Value {
     template
 }
 
-fn central(kube_ovn: &KubeOvnShape, listed: &str) -> Part {
+fn central(kube_ovn: &KubeOvnShape, listed: &str) -> ComponentSpec {
     let field =
         |name: &str, path: &str| json!({ "name": name, "valueFrom": { "fieldRef": { "apiVersion": "v1", "fieldPath": path } } });
     let env = json!([
@@ -187,25 +187,29 @@ fn central(kube_ovn: &KubeOvnShape, listed: &str) -> Part {
     container["command"] = json!(["bash", "/kube-ovn/start-db.sh"]);
     container["readinessProbe"] =
         json!({ "exec": { "command": ["bash", "/kube-ovn/ovn-healthcheck.sh"] }, "periodSeconds": 15, "timeoutSeconds": 45 });
-    Part::new(kube_ovn, CENTRAL, template)
+    ComponentSpec::new(kube_ovn, CENTRAL, template)
 }
 
-fn monitor(kube_ovn: &KubeOvnShape) -> Part {
-    Part::new(kube_ovn, MONITOR, member_template(kube_ovn, MONITOR, &json!([{ "name": "ENABLE_SSL", "value": "false" }])))
+fn monitor(kube_ovn: &KubeOvnShape) -> ComponentSpec {
+    ComponentSpec::new(
+        kube_ovn,
+        MONITOR,
+        member_template(kube_ovn, MONITOR, &json!([{ "name": "ENABLE_SSL", "value": "false" }])),
+    )
 }
 
-fn controller(kube_ovn: &KubeOvnShape, listed: &str) -> Part {
+fn controller(kube_ovn: &KubeOvnShape, listed: &str) -> ComponentSpec {
     let env = json!([{ "name": "ENABLE_SSL", "value": "false" }, { "name": "OVN_DB_IPS", "value": listed }]);
     let mut template =
         template(kube_ovn, (CONTROLLER, CONTROLLER), &env, &[("kube-ovn-log", "/var/log/kube-ovn", "/var/log/kube-ovn")]);
     apart(&mut template, CONTROLLER);
-    if kube_ovn.installer == Installer::Script && kube_ovn.is_at_least(12, 4) {
+    if kube_ovn.installer == InstallerShape::Script && kube_ovn.is_at_least(12, 4) {
         confine(&mut template, kube_ovn);
     }
-    Part::new(kube_ovn, CONTROLLER, template)
+    ComponentSpec::new(kube_ovn, CONTROLLER, template)
 }
 
-fn vswitch(kube_ovn: &KubeOvnShape, listed: &str) -> Part {
+fn vswitch(kube_ovn: &KubeOvnShape, listed: &str) -> ComponentSpec {
     let env = json!([{ "name": "ENABLE_SSL", "value": "false" }, { "name": "HW_OFFLOAD", "value": "false" },
         { "name": "OVN_DB_IPS", "value": listed }]);
     let own = Path::new(&kube_ovn.directory).with_file_name("openvswitch").display().to_string();
@@ -213,23 +217,23 @@ fn vswitch(kube_ovn: &KubeOvnShape, listed: &str) -> Part {
     if !kube_ovn.is_at_least(13, 0) {
         mounts.push(("host-config-ovn", &kube_ovn.directory, DATABASES));
     }
-    Part::new(kube_ovn, "ovs-ovn", template(kube_ovn, ("ovs", "openvswitch"), &env, &mounts))
+    ComponentSpec::new(kube_ovn, "ovs-ovn", template(kube_ovn, ("ovs", "openvswitch"), &env, &mounts))
 }
 
-fn agent(kube_ovn: &KubeOvnShape) -> Part {
+fn agent(kube_ovn: &KubeOvnShape) -> ComponentSpec {
     let env = json!([{ "name": "ENABLE_SSL", "value": "false" }]);
     let template = template(kube_ovn, ("kube-ovn-cni", "cni-server"), &env, &[]);
-    Part::new(kube_ovn, "kube-ovn-cni", template)
+    ComponentSpec::new(kube_ovn, "kube-ovn-cni", template)
 }
 
 /// A Deployment, its replica set and its pods, one on each of these nodes.
 fn deployment(
-    plan: &mut Plan<'_>,
-    part: &Part,
+    plan: &mut BuildContext<'_>,
+    part: &ComponentSpec,
     (surge, unavailable): (Value, Value),
     nodes: &[(String, Ipv4Addr)],
-) -> Vec<Draft> {
-    let Part { name: deployment, namespace, selector, template } = part;
+) -> Vec<ObjectDraft> {
+    let ComponentSpec { name: deployment, namespace, selector, template } = part;
     let replicas = nodes.len();
     let counts =
         json!({ "replicas": replicas, "readyReplicas": replicas, "availableReplicas": replicas, "observedGeneration": 1 });
@@ -246,19 +250,26 @@ fn deployment(
     let set = revision_of(&object, &counts, 1);
     let set_name = name(&set).to_owned();
     let hashed = set["spec"]["template"].clone();
-    let mut all =
-        vec![Draft::new(DEPLOYMENTS, object), Draft::new(REPLICASETS, set).owned_by(&DEPLOYMENTS, namespace, deployment)];
+    let mut all = vec![
+        ObjectDraft::new(DEPLOYMENTS, object),
+        ObjectDraft::new(REPLICASETS, set).owned_by(&DEPLOYMENTS, namespace, deployment),
+    ];
     for (node, address) in nodes {
         let mut pod = pod_of(&hashed, namespace, &format!("{set_name}-{}", plan.suffix()));
         start_on(&mut pod, node, &address.to_string(), &plan.ago(POD_AGE));
-        all.push(Draft::new(PODS, pod).owned_by(&REPLICASETS, namespace, &set_name).aged(POD_AGE));
+        all.push(ObjectDraft::new(PODS, pod).owned_by(&REPLICASETS, namespace, &set_name).aged(POD_AGE));
     }
     all
 }
 
 /// A DaemonSet with its pods, one on every node.
-fn daemons(plan: &mut Plan<'_>, part: &Part, strategy: &Value, nodes: &[(String, Ipv4Addr)]) -> Vec<Draft> {
-    let Part { name: set, namespace, selector, template } = part;
+fn daemons(
+    plan: &mut BuildContext<'_>,
+    part: &ComponentSpec,
+    strategy: &Value,
+    nodes: &[(String, Ipv4Addr)],
+) -> Vec<ObjectDraft> {
+    let ComponentSpec { name: set, namespace, selector, template } = part;
     let count = nodes.len();
     let object = json!({
         "metadata": { "name": set, "namespace": namespace },
@@ -269,11 +280,11 @@ fn daemons(plan: &mut Plan<'_>, part: &Part, strategy: &Value, nodes: &[(String,
     });
     let mut hashed = template.clone();
     hashed["metadata"]["labels"][REVISION_HASH] = json!(template_hash(template));
-    let mut all = vec![Draft::new(DAEMONSETS, object)];
+    let mut all = vec![ObjectDraft::new(DAEMONSETS, object)];
     for (node, address) in nodes {
         let mut pod = pod_of(&hashed, namespace, &format!("{set}-{}", plan.suffix()));
         start_on(&mut pod, node, &address.to_string(), &plan.ago(POD_AGE));
-        all.push(Draft::new(PODS, pod).owned_by(&DAEMONSETS, namespace, set).aged(POD_AGE));
+        all.push(ObjectDraft::new(PODS, pod).owned_by(&DAEMONSETS, namespace, set).aged(POD_AGE));
     }
     all
 }

@@ -24,9 +24,9 @@ pub struct KubeOvnShape {
     /// Whether both databases still list a server of a node that is gone.
     pub ghost: bool,
     /// What created Kube-OVN's objects.
-    pub installer: Installer,
+    pub installer: InstallerShape,
     /// How ovn-central and the monitor select nodes; as the installer does in this version if absent.
-    pub selection: Option<Selection>,
+    pub selection: Option<MemberSelection>,
     /// The label that they select by: `KEY=VALUE` or `KEY`.
     pub label: String,
     /// The namespace of all of Kube-OVN's workloads.
@@ -42,7 +42,7 @@ pub struct KubeOvnShape {
 /// A way to install Kube-OVN.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Installer {
+pub enum InstallerShape {
     /// `install.sh`. From 1.12.4 on it also confines kube-ovn-controller to the members' nodes.
     Script,
     /// The Helm chart `kube-ovn`.
@@ -54,7 +54,7 @@ pub enum Installer {
 /// Where a pod template names the label of the members' nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Selection {
+pub enum MemberSelection {
     /// In `nodeSelector`.
     Selector,
     /// In a required node affinity, as the charts do from 1.16 on.
@@ -73,7 +73,7 @@ impl Default for KubeOvnShape {
             stale_files: false,
             stale_leader_labels: false,
             ghost: false,
-            installer: Installer::Chart,
+            installer: InstallerShape::Chart,
             selection: None,
             label: "kube-ovn/role=master".to_owned(),
             namespace: "kube-system".to_owned(),
@@ -101,9 +101,9 @@ impl KubeOvnShape {
         !semver::Version::parse(&self.version).is_ok_and(|version| version < semver::Version::new(1, minor, patch))
     }
 
-    pub(super) fn effective_selection(&self) -> Selection {
-        let by_affinity = self.installer != Installer::Script && self.is_at_least(16, 0);
-        self.selection.unwrap_or(if by_affinity { Selection::Affinity } else { Selection::Selector })
+    pub(super) fn effective_selection(&self) -> MemberSelection {
+        let by_affinity = self.installer != InstallerShape::Script && self.is_at_least(16, 0);
+        self.selection.unwrap_or(if by_affinity { MemberSelection::Affinity } else { MemberSelection::Selector })
     }
 
     /// The label's key and value.

@@ -1,8 +1,8 @@
 //! What Kuryr makes in the cloud.
 
-use super::ground::{Ground, MACHINE_RANGE};
+use super::machine_network::{MACHINE_RANGE, MachineNetwork};
 use super::tenant::{Router, Tenant};
-use crate::openstack::Kind;
+use crate::openstack::CloudKind;
 use crate::openstack::objects::Device;
 
 const POD_RANGE: &str = "10.128.0.0/14";
@@ -28,23 +28,23 @@ pub(crate) struct NamespaceNetwork {
 }
 
 /// Lays what does not belong to any namespace.
-pub(crate) fn base(tenant: &mut Tenant<'_>, ground: &Ground) -> Base {
+pub(crate) fn base(tenant: &mut Tenant<'_>, machine_network: &MachineNetwork) -> Base {
     let infra = tenant.infra.clone();
     let named = |suffix: &str| format!("{infra}-{suffix}");
     let (service_network, service_subnet) =
         tenant.network([named("kuryr-service-network"), named("kuryr-service-subnet")], SERVICE_RANGE, "172.31.255.254", None);
-    tenant.interface(&ground.router, (&service_network, &service_subnet), ["172.31.255.254", "172.31.0.3"]);
+    tenant.interface(&machine_network.router, (&service_network, &service_subnet), ["172.31.255.254", "172.31.0.3"]);
     let dhcp = Device { id: "dhcp-agent", owner: "network:dhcp" };
     tenant.port("", (&service_network, &service_subnet, "172.31.0.2"), &dhcp, &[]);
     let pool = tenant.subnet_pool(&named("kuryr-pod-subnetpool"), &[POD_RANGE], 23);
     let group = tenant.security_group(&named("kuryr-pods-security-group"), "");
-    open_machines(tenant, ground);
-    Base { router: ground.router.clone(), pool, group, service_network, service_subnet }
+    open_machines(tenant, machine_network);
+    Base { router: machine_network.router.clone(), pool, group, service_network, service_subnet }
 }
 
 /// Adds the network operator's rules to the machines' security groups. Nothing marks them, and nothing removes them.
-fn open_machines(tenant: &mut Tenant<'_>, ground: &Ground) {
-    let [masters, workers] = &ground.groups;
+fn open_machines(tenant: &mut Tenant<'_>, machine_network: &MachineNetwork) {
+    let [masters, workers] = &machine_network.groups;
     let single: [(&str, &str, &[u16]); 4] = [
         (masters, SERVICE_RANGE, &[2379, 6443]),
         (masters, MACHINE_RANGE, &[2379, 2380]),
@@ -56,7 +56,7 @@ fn open_machines(tenant: &mut Tenant<'_>, ground: &Ground) {
             tenant.let_in(group, range, "tcp", [*port; 2]);
         }
     }
-    for group in &ground.groups {
+    for group in &machine_network.groups {
         for protocol in ["tcp", "udp"] {
             tenant.let_in(group, POD_RANGE, protocol, [53, 53]);
             tenant.let_in(group, POD_RANGE, protocol, [9000, 9999]);
@@ -71,7 +71,7 @@ pub(crate) fn namespace(tenant: &mut Tenant<'_>, base: &Base, name: &str, uid: O
     let gateway = format!("10.{second}.{third}.1");
     let names = ["net", "subnet"].map(|kind| uid.map_or_else(|| format!("ns/{name}-{kind}"), |uid| format!("{uid}/{name}")));
     let (network, subnet) = tenant.network(names, &cidr, &gateway, Some(&base.pool));
-    for (kind, id) in [(Kind::Network, &network), (Kind::Subnet, &subnet)] {
+    for (kind, id) in [(CloudKind::Network, &network), (CloudKind::Subnet, &subnet)] {
         if let Some(object) = tenant.state.get_mut(kind, id).filter(|_| uid.is_some()) {
             object["description"] = tenant.tags.join(",").into();
         }

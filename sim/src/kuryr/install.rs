@@ -7,55 +7,56 @@ use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
 use super::cloud::{self, Base};
-use super::ground::{self, Ground};
+use super::machine_network::{self, MachineNetwork};
 use super::objects::{self, PodPort, ServiceBalancer};
 use super::tenant::Tenant;
 use super::{KuryrShape, POD_FINALIZER, POLICY_FINALIZER, SERVICE_FINALIZER};
 use crate::clock::rfc3339;
 use crate::machine_daemon::Units;
 use crate::openstack::objects::Device;
-use crate::openstack::{OpenStack, Owner, State};
+use crate::openstack::{CloudOwner, CloudState, OpenStack};
 use crate::store::resources::{
     INFRASTRUCTURES, KURYRLOADBALANCERS, KURYRNETWORKPOLICIES, KURYRNETWORKS, KURYRPORTS, MACHINES, NAMESPACES, NETWORKPOLICIES,
     NODES, PODS, SERVICES,
 };
-use crate::store::{ApiError, Resource, Store};
+use crate::store::{ApiError, ResourceType, Store};
 use crate::world::CLUSTER_AGE;
 use crate::world::json::{name, namespace, text};
 use crate::world::nodes::address_of;
-use crate::world::shape::{ClusterShape, NetworkPlugin};
+use crate::world::shape::{ClusterShape, CniPlugin};
 
 /// The namespace of Kuryr's own pods.
 const KURYR: &str = "openshift-kuryr";
 
 /// Builds the cloud under the cluster that is stored, its neighbours in it, and what Kuryr made of both if the cluster has it.
 pub(crate) fn install(store: &Store, shape: &ClusterShape, machines: Arc<Units>) -> Result<OpenStack, ApiError> {
-    let mut state = State::new(shape.seed);
+    let mut state = CloudState::new(shape.seed);
     let at = store.clock().now() - CLUSTER_AGE;
     let infra = store.get(&INFRASTRUCTURES, None, "cluster");
     let infra = infra.map_or(String::new(), |infra| text(&infra, "/status/infrastructureName").to_owned());
     let nodes: Vec<(String, String)> =
         store.list(&NODES).iter().map(|node| (name(node).to_owned(), address_of(node).to_owned())).collect();
     let tags = vec![format!("openshiftClusterID={infra}")];
-    let mut tenant = Tenant { state: &mut state, infra, owner: Owner::Cluster, tags, at };
-    let has_kuryr = shape.network == NetworkPlugin::Kuryr;
-    let ground = ground::lay(&mut tenant, &nodes, shape.kuryr);
-    tell_providers(store, &ground)?;
+    let mut tenant = Tenant { state: &mut state, infra, owner: CloudOwner::Cluster, tags, at };
+    let has_kuryr = shape.network == CniPlugin::Kuryr;
+    let machine_network = machine_network::provision(&mut tenant, &nodes, shape.kuryr);
+    set_provider_ids(store, &machine_network)?;
     if has_kuryr {
-        Laying { store, tenant: tenant.of(Owner::Kuryr), ground: &ground, shape, applications: 0 }.lay()?;
+        KuryrInstaller { store, tenant: tenant.of(CloudOwner::Kuryr), machine_network: &machine_network, shape, applications: 0 }
+            .provision()?;
     }
     neighbours(&mut state, at);
     Ok(OpenStack::new(state, store.clock().clone(), machines))
 }
 
 /// Writes into nodes and machines which server each is.
-fn tell_providers(store: &Store, ground: &Ground) -> Result<(), ApiError> {
-    for (node, server) in &ground.servers {
+fn set_provider_ids(store: &Store, machine_network: &MachineNetwork) -> Result<(), ApiError> {
+    for (node, server) in &machine_network.servers {
         let provider = json!(format!("openstack:///{server}"));
         store.modify(&NODES, None, node, |node| node["spec"]["providerID"] = provider.clone())?;
     }
     for machine in store.list(&MACHINES) {
-        let Some(server) = ground.servers.get(text(&machine, "/status/nodeRef/name")) else { continue };
+        let Some(server) = machine_network.servers.get(text(&machine, "/status/nodeRef/name")) else { continue };
         let provider = json!(format!("openstack:///{server}"));
         store.modify(&MACHINES, Some(namespace(&machine)), name(&machine), |m| m["spec"]["providerID"] = provider)?;
     }
@@ -63,10 +64,10 @@ fn tell_providers(store: &Store, ground: &Ground) -> Result<(), ApiError> {
 }
 
 /// Kuryr at work on the cluster that is stored.
-struct Laying<'a> {
+struct KuryrInstaller<'a> {
     store: &'a Store,
     tenant: Tenant<'a>,
-    ground: &'a Ground,
+    machine_network: &'a MachineNetwork,
     shape: &'a ClusterShape,
     /// How many namespaces of applications have been laid.
     applications: usize,
@@ -82,9 +83,9 @@ enum Exposure {
     Fixed,
 }
 
-impl Laying<'_> {
-    fn lay(mut self) -> Result<(), ApiError> {
-        let base = cloud::base(&mut self.tenant, self.ground);
+impl KuryrInstaller<'_> {
+    fn provision(mut self) -> Result<(), ApiError> {
+        let base = cloud::base(&mut self.tenant, self.machine_network);
         let mut by_namespace: BTreeMap<String, Vec<Arc<Value>>> = BTreeMap::new();
         for pod in self.store.list(&PODS).into_iter().filter(|pod| is_connected(pod)) {
             by_namespace.entry(namespace(&pod).to_owned()).or_default().push(pod);
@@ -108,7 +109,7 @@ impl Laying<'_> {
         let groups: Vec<&str> = [Some(base.group.as_str()), policy.as_deref()].into_iter().flatten().collect();
         for (nth, pod) in pods.iter().take(self.shape.kuryr.pods_per_namespace.max(1)).enumerate() {
             let node = text(pod, "/spec/nodeName");
-            let Some(trunk) = self.ground.trunks.get(node) else { continue };
+            let Some(trunk) = self.machine_network.trunks.get(node) else { continue };
             let address = cloud::address(&network, nth + 1);
             let port = cloud::pod_port(&mut self.tenant, &network, (name(pod), &address), trunk, &groups);
             let (uid, address) = (text(pod, "/metadata/uid"), address.as_str());
@@ -117,7 +118,7 @@ impl Laying<'_> {
             self.keep(&PODS, ns, name(pod), POD_FINALIZER)?;
         }
         // Ports are made ahead of the pods that get them.
-        if let Some(trunk) = pods.first().and_then(|pod| self.ground.trunks.get(text(pod, "/spec/nodeName"))) {
+        if let Some(trunk) = pods.first().and_then(|pod| self.machine_network.trunks.get(text(pod, "/spec/nodeName"))) {
             let spare = ("kuryr-pool-port", cloud::address(&network, 200));
             cloud::pod_port(&mut self.tenant, &network, (spare.0, &spare.1), trunk, &[&base.group]);
         }
@@ -159,7 +160,7 @@ impl Laying<'_> {
         let floating = match exposure {
             Exposure::Internal => None,
             Exposure::Allocated => Some((self.tenant.floating_ip("kuryr_lb", port), "pool")),
-            Exposure::Fixed => Some((self.tenant.of(Owner::Person).untagged().floating_ip("", port), "user")),
+            Exposure::Fixed => Some((self.tenant.of(CloudOwner::Person).untagged().floating_ip("", port), "user")),
         };
         if let Some(((id, external), method)) = floating {
             object["status"]["loadBalancer"]["ingress"] = json!([{ "ip": external }]);
@@ -175,7 +176,7 @@ impl Laying<'_> {
     }
 
     /// Stores an object as old as the cluster.
-    fn create(&self, r: &Resource, object: Value) -> Result<(), ApiError> {
+    fn create(&self, r: &ResourceType, object: Value) -> Result<(), ApiError> {
         let ns = namespace(&object).to_owned();
         if self.store.get(&NAMESPACES, None, &ns).is_none() {
             let (meta, status) = (json!({ "name": ns }), json!({ "phase": "Active" }));
@@ -188,7 +189,7 @@ impl Laying<'_> {
             .map(drop)
     }
 
-    fn keep(&self, r: &Resource, ns: &str, name: &str, finalizer: &str) -> Result<(), ApiError> {
+    fn keep(&self, r: &ResourceType, ns: &str, name: &str, finalizer: &str) -> Result<(), ApiError> {
         self.store.modify(r, Some(ns), name, |object| object["metadata"]["finalizers"] = json!([finalizer])).map(drop)
     }
 }
@@ -212,18 +213,19 @@ fn gateway_service() -> Value {
 }
 
 /// Another cluster with Kuryr, and what a person made.
-fn neighbours(state: &mut State, at: DateTime<Utc>) {
+fn neighbours(state: &mut CloudState, at: DateTime<Utc>) {
     let infra = "quayside-x7k2p".to_owned();
     let tags = vec![format!("openshiftClusterID={infra}")];
-    let mut tenant = Tenant { state, infra, owner: Owner::OtherCluster, tags, at };
+    let mut tenant = Tenant { state, infra, owner: CloudOwner::OtherCluster, tags, at };
     let nodes = ["master-0", "worker-0", "worker-1"].map(|node| (node.to_owned(), "10.0.64.7".to_owned()));
-    let ground = ground::lay(&mut tenant, &nodes, KuryrShape { own_router: true, ..KuryrShape::default() });
-    let base = cloud::base(&mut tenant, &ground);
+    let machine_network =
+        machine_network::provision(&mut tenant, &nodes, KuryrShape { own_router: true, ..KuryrShape::default() });
+    let base = cloud::base(&mut tenant, &machine_network);
     for (index, ns) in ["shop-0", "shop-1"].into_iter().enumerate() {
         let uid = tenant.state.id();
         let network = cloud::namespace(&mut tenant, &base, ns, Some(&uid), index);
         let policy = cloud::policy_group(&mut tenant, &format!("{ns}/allow-same-namespace"));
-        for (nth, trunk) in ground.trunks.values().enumerate() {
+        for (nth, trunk) in machine_network.trunks.values().enumerate() {
             let address = cloud::address(&network, nth + 1);
             cloud::pod_port(&mut tenant, &network, (&format!("web-{nth}"), &address), trunk, &[&base.group, &policy]);
         }
@@ -231,7 +233,7 @@ fn neighbours(state: &mut State, at: DateTime<Utc>) {
         let (_, port) = tenant.balancer(&format!("{ns}/web"), (&base.service_network, &base.service_subnet, &address));
         tenant.floating_ip("kuryr_lb", &port);
     }
-    let mut person = Tenant { state, infra: String::new(), owner: Owner::Person, tags: vec![], at };
+    let mut person = Tenant { state, infra: String::new(), owner: CloudOwner::Person, tags: vec![], at };
     let router = person.router("lab-router", "", false);
     let (network, subnet) = person.network(["lab".to_owned(), "lab-subnet".to_owned()], "192.168.24.0/24", "192.168.24.1", None);
     person.interface(&router, (&network, &subnet), ["192.168.24.1", "192.168.24.2"]);

@@ -2,8 +2,8 @@
 //! load balancer of Octavia's. Beside it in the same project: another such cluster, and what a person made by hand.
 
 pub(crate) mod cloud;
-mod ground;
 mod install;
+mod machine_network;
 pub(crate) mod objects;
 mod shape;
 mod tenant;

@@ -4,15 +4,15 @@ use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
 use crate::openstack::objects::{self, Common, Device};
-use crate::openstack::{Kind, Owner, State};
+use crate::openstack::{CloudKind, CloudOwner, CloudState};
 
 /// One of those who share the project.
 pub(crate) struct Tenant<'a> {
-    pub(crate) state: &'a mut State,
+    pub(crate) state: &'a mut CloudState,
     /// The infrastructure's name of a cluster; a prefix of names.
     pub(crate) infra: String,
     /// Whose the objects are.
-    pub(crate) owner: Owner,
+    pub(crate) owner: CloudOwner,
     /// What the objects are tagged with.
     pub(crate) tags: Vec<String>,
     pub(crate) at: DateTime<Utc>,
@@ -27,7 +27,7 @@ pub(crate) struct Router {
 
 impl Tenant<'_> {
     /// The same tenant, making objects of another part of it.
-    pub(crate) fn of(&mut self, owner: Owner) -> Tenant<'_> {
+    pub(crate) fn of(&mut self, owner: CloudOwner) -> Tenant<'_> {
         Tenant { state: self.state, infra: self.infra.clone(), owner, tags: self.tags.clone(), at: self.at }
     }
 
@@ -36,7 +36,7 @@ impl Tenant<'_> {
         Tenant { tags: vec![], ..self.of(self.owner.clone()) }
     }
 
-    fn make(&mut self, kind: Kind, name: &str, description: &str, form: impl FnOnce(&Common<'_>) -> Value) -> String {
+    fn make(&mut self, kind: CloudKind, name: &str, description: &str, form: impl FnOnce(&Common<'_>) -> Value) -> String {
         let (id, project) = (self.state.id(), self.state.project().to_owned());
         let tags: Vec<&str> = self.tags.iter().map(String::as_str).collect();
         let common = Common { id: &id, name, project: &project, description, tags: &tags, at: self.at };
@@ -51,16 +51,16 @@ impl Tenant<'_> {
         gateway: &str,
         pool: Option<&str>,
     ) -> (String, String) {
-        let network = self.make(Kind::Network, &network, "", objects::network);
-        let subnet = self.make(Kind::Subnet, &subnet, "", |common| objects::subnet(common, &network, cidr, gateway, pool));
-        if let Some(object) = self.state.get_mut(Kind::Network, &network) {
+        let network = self.make(CloudKind::Network, &network, "", objects::network);
+        let subnet = self.make(CloudKind::Subnet, &subnet, "", |common| objects::subnet(common, &network, cidr, gateway, pool));
+        if let Some(object) = self.state.get_mut(CloudKind::Network, &network) {
             object["subnets"] = json!([subnet]);
         }
         (network, subnet)
     }
 
     pub(crate) fn router(&mut self, name: &str, description: &str, distributed: bool) -> Router {
-        Router { id: self.make(Kind::Router, name, description, objects::router), distributed }
+        Router { id: self.make(CloudKind::Router, name, description, objects::router), distributed }
     }
 
     /// A router's interface on a subnet. A distributed router also takes the second address, for SNAT.
@@ -69,7 +69,7 @@ impl Tenant<'_> {
         self.port("", (network, subnet, gateway), &Device { id: &router.id, owner }, &[]);
         if router.distributed {
             let device = Device { id: &router.id, owner: objects::SNAT };
-            self.make(Kind::Port, "", "", |common| {
+            self.make(CloudKind::Port, "", "", |common| {
                 objects::port(&Common { project: "", tags: &[], ..*common }, network, (subnet, snat), &device, &[])
             });
         }
@@ -78,24 +78,24 @@ impl Tenant<'_> {
     /// A new floating IP that leads to a port; its id and address.
     pub(crate) fn floating_ip(&mut self, description: &str, port: &str) -> (String, String) {
         let address = self.state.allocate_address();
-        let id = self.make(Kind::FloatingIp, "", description, |common| objects::floating_ip(common, &address));
+        let id = self.make(CloudKind::FloatingIp, "", description, |common| objects::floating_ip(common, &address));
         self.state.associate(&id, Some(port));
         (id, address)
     }
 
     pub(crate) fn port(&mut self, name: &str, at: (&str, &str, &str), device: &Device<'_>, groups: &[&str]) -> String {
         let (network, subnet, address) = at;
-        self.make(Kind::Port, name, "", |common| objects::port(common, network, (subnet, address), device, groups))
+        self.make(CloudKind::Port, name, "", |common| objects::port(common, network, (subnet, address), device, groups))
     }
 
     pub(crate) fn trunk(&mut self, name: &str, port: &str) -> String {
-        self.make(Kind::Trunk, name, "", |common| objects::trunk(common, port))
+        self.make(CloudKind::Trunk, name, "", |common| objects::trunk(common, port))
     }
 
     /// A port that is a sub-port of a trunk.
     pub(crate) fn sub_port(&mut self, name: &str, at: (&str, &str, &str), trunk: &str, groups: &[&str]) -> String {
         let port = self.port(name, at, &Device { id: "", owner: "trunk:subport" }, groups);
-        if let Some(subs) = self.state.get_mut(Kind::Trunk, trunk).and_then(|trunk| trunk["sub_ports"].as_array_mut()) {
+        if let Some(subs) = self.state.get_mut(CloudKind::Trunk, trunk).and_then(|trunk| trunk["sub_ports"].as_array_mut()) {
             let tag = subs.iter().filter_map(|sub| sub["segmentation_id"].as_u64()).max().unwrap_or(100) + 1;
             subs.push(json!({ "port_id": port, "segmentation_type": "vlan", "segmentation_id": tag }));
         }
@@ -103,7 +103,7 @@ impl Tenant<'_> {
     }
 
     pub(crate) fn security_group(&mut self, name: &str, description: &str) -> String {
-        self.make(Kind::SecurityGroup, name, description, objects::security_group)
+        self.make(CloudKind::SecurityGroup, name, description, objects::security_group)
     }
 
     /// Lets a range of addresses reach the members of a security group at these ports.
@@ -111,21 +111,21 @@ impl Tenant<'_> {
         let rule = json!({ "id": self.state.id(), "direction": "ingress", "ethertype": "IPv4", "protocol": protocol,
             "port_range_min": from, "port_range_max": to, "remote_group_id": null, "remote_ip_prefix": range,
             "security_group_id": group, "description": "" });
-        let group = self.state.get_mut(Kind::SecurityGroup, group);
+        let group = self.state.get_mut(CloudKind::SecurityGroup, group);
         if let Some(rules) = group.and_then(|group| group["security_group_rules"].as_array_mut()) {
             rules.push(rule);
         }
     }
 
     pub(crate) fn subnet_pool(&mut self, name: &str, prefixes: &[&str], length: u8) -> String {
-        self.make(Kind::SubnetPool, name, "", |common| objects::subnet_pool(common, prefixes, length))
+        self.make(CloudKind::SubnetPool, name, "", |common| objects::subnet_pool(common, prefixes, length))
     }
 
     /// A server; of a cluster, unless that is empty.
     pub(crate) fn server(&mut self, name: &str, cluster: &str, address: &str) -> String {
         let (id, project) = (self.state.id(), self.state.project().to_owned());
         let object = crate::openstack::server((&id, name, cluster), &project, address, self.at);
-        self.state.put(Kind::Server, Some(&self.owner), object)
+        self.state.put(CloudKind::Server, Some(&self.owner), object)
     }
 
     /// A load balancer with the port of its address; the ids of both.
@@ -136,6 +136,6 @@ impl Tenant<'_> {
         let tags: Vec<&str> = self.tags.iter().map(String::as_str).collect();
         let vip = [network, subnet, port.as_str(), address];
         let object = crate::openstack::balancer((&id, name, &project), vip, &tags, self.at);
-        (self.state.put(Kind::LoadBalancer, Some(&self.owner), object), port)
+        (self.state.put(CloudKind::LoadBalancer, Some(&self.owner), object), port)
     }
 }

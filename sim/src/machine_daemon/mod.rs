@@ -31,18 +31,18 @@ const MASTER: &str = "node-role.kubernetes.io/master";
 const INSTALLED: TimeDelta = TimeDelta::days(30);
 
 /// The containers of an OpenShift cluster, as far as anybody runs commands in them.
-pub(crate) struct Hosts {
+pub(crate) struct MachineDaemons {
     store: Store,
     units: Arc<Units>,
 }
 
-impl Hosts {
+impl MachineDaemons {
     pub(crate) fn new(store: Store, units: Arc<Units>) -> Self {
         Self { store, units }
     }
 
     /// The node at an address, if its host has power and a kernel that runs.
-    fn speaking(&self, address: &str) -> Option<Arc<Value>> {
+    fn running_node(&self, address: &str) -> Option<Arc<Value>> {
         let nodes = self.store.list(&NODES);
         nodes.into_iter().find(|node| address_of(node) == address).filter(|node| !self.units.is_off(name(node)))
     }
@@ -56,25 +56,25 @@ impl Hosts {
         match words {
             ["cat", "/proc/stat", "/proc/sys/kernel/random/boot_id"] => {
                 let since = self.units.runs_since(node).unwrap_or_else(|| self.store.clock().epoch() - INSTALLED);
-                Output::said(format!("cpu  1 2 3 4\nbtime {}\nprocesses 5\n{}\n", since.timestamp(), boot_id()))
+                Output::success(format!("cpu  1 2 3 4\nbtime {}\nprocesses 5\n{}\n", since.timestamp(), boot_id()))
             }
-            ["cat", "/proc/sys/kernel/random/boot_id"] => Output::said(format!("{}\n", boot_id())),
-            ["hostname"] => Output::said(format!("{node}\n")),
+            ["cat", "/proc/sys/kernel/random/boot_id"] => Output::success(format!("{}\n", boot_id())),
+            ["hostname"] => Output::success(format!("{node}\n")),
             ["systemd-run", arguments @ ..] => self.units.arm(node, arguments, self.store.clock().now()),
             ["systemctl", "show", "--property=ActiveState", "--value", unit] => {
                 let state = if self.units.is_armed(node, unit) { "active" } else { "inactive" };
-                Output::said(format!("{state}\n"))
+                Output::success(format!("{state}\n"))
             }
             ["shutdown", "-r", "+1"] => {
                 self.units.schedule_shutdown(node, self.store.clock().now());
-                Output::said("Reboot scheduled, use 'shutdown -c' to cancel.\n")
+                Output::success("Reboot scheduled, use 'shutdown -c' to cancel.\n")
             }
             _ => Output::failed(127, format!("chroot: failed to run command '{}': No such file or directory\n", words.join(" "))),
         }
     }
 }
 
-impl Containers for Hosts {
+impl Containers for MachineDaemons {
     fn exec(&self, pod: Arc<Value>, container: String, command: Vec<String>) -> BoxFuture<'static, Option<Output>> {
         let words: Vec<&str> = command.iter().map(String::as_str).collect();
         let output = match words.as_slice() {
@@ -88,12 +88,12 @@ impl Containers for Hosts {
 
     fn on_host(&self, address: &str, command: &[String]) -> Option<Output> {
         let words: Vec<&str> = command.iter().map(String::as_str).collect();
-        Some(self.run(name(self.speaking(address)?.as_ref()), &words))
+        Some(self.run(name(self.running_node(address)?.as_ref()), &words))
     }
 
     fn answers(&self, address: &str, port: u16) -> bool {
         let speaks = |node: &Value| port == SSH || (port == API && label(node, MASTER).is_some());
-        self.speaking(address).is_some_and(|node| speaks(&node))
+        self.running_node(address).is_some_and(|node| speaks(&node))
     }
 
     fn is_act(&self, command: &[String]) -> bool {

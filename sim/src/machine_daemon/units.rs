@@ -17,7 +17,7 @@ pub(crate) struct Units {
     /// Since when each host runs that has rebooted.
     boots: Mutex<BTreeMap<String, DateTime<Utc>>>,
     /// Told when something was armed.
-    pub(crate) news: Notify,
+    pub(crate) changed: Notify,
 }
 
 /// A timer that reboots its node.
@@ -59,7 +59,7 @@ impl Units {
             return Output::failed(1, "Command line to execute required.\n");
         };
         if !script.contains("systemctl reboot") {
-            return Output::said(format!("Running timer as unit: {unit}.timer\n"));
+            return Output::success(format!("Running timer as unit: {unit}.timer\n"));
         }
         let mut armed = self.lock();
         let units = armed.entry(node.to_owned()).or_default();
@@ -73,7 +73,7 @@ impl Units {
             RebootUnit { due: now + TimeDelta::seconds(seconds), boot_id: named_boot(script), hard: false },
         );
         drop(armed);
-        self.news.notify_one();
+        self.changed.notify_one();
         Output {
             stderr: format!("Running timer as unit: {unit}.timer\nWill run service as unit: {unit}.service\n").into_bytes(),
             ..Output::default()
@@ -84,7 +84,7 @@ impl Units {
     pub(super) fn schedule_shutdown(&self, node: &str, now: DateTime<Utc>) {
         let unit = RebootUnit { due: now + TimeDelta::seconds(60), boot_id: None, hard: false };
         self.lock().entry(node.to_owned()).or_default().insert(SHUTDOWN.to_owned(), unit);
-        self.news.notify_one();
+        self.changed.notify_one();
     }
 
     /// Has a machine's cloud reboot it.
@@ -92,7 +92,7 @@ impl Units {
         let due = now + TimeDelta::seconds(if cycle.hard { 1 } else { 5 });
         let unit = RebootUnit { due, boot_id: None, hard: cycle.hard };
         self.lock().entry(cycle.node.clone()).or_default().insert(POWER.to_owned(), unit);
-        self.news.notify_one();
+        self.changed.notify_one();
     }
 
     /// Whether a timer of this name waits on a node.

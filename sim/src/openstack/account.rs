@@ -4,7 +4,7 @@ use crate::rng::Rng;
 
 /// What a client needs to be let in.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Account {
+pub struct SimAccount {
     /// The path under which Keystone answers.
     pub auth_path: &'static str,
     /// The region of every service.
@@ -29,7 +29,7 @@ pub struct Account {
     pub project_id: String,
 }
 
-impl Account {
+impl SimAccount {
     pub(super) fn invent(rng: &mut Rng) -> Self {
         let mut id = || rng.uuid().simple().to_string();
         Self {

@@ -3,17 +3,17 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use super::account::Account;
-use super::answer::{Answer, Question, Service};
+use super::account::SimAccount;
+use super::protocol::{CloudApi, ServiceRequest, ServiceResponse};
 
 /// The catalog, with the scheme and host by which the client came.
-pub(super) fn catalog(account: &Account, base: &str) -> Value {
-    let entry = |service: Service| {
+pub(super) fn catalog(account: &SimAccount, base: &str) -> Value {
+    let entry = |service: CloudApi| {
         let (kind, name, path) = match service {
-            Service::Identity => ("identity", "keystone", "identity"),
-            Service::Network => ("network", "neutron", "network"),
-            Service::LoadBalancer => ("load-balancer", "octavia", "load-balancer"),
-            Service::Compute => ("compute", "nova", "compute/v2.1"),
+            CloudApi::Identity => ("identity", "keystone", "identity"),
+            CloudApi::Network => ("network", "neutron", "network"),
+            CloudApi::LoadBalancer => ("load-balancer", "octavia", "load-balancer"),
+            CloudApi::Compute => ("compute", "nova", "compute/v2.1"),
         };
         let endpoint = |interface: &str| {
             let id = &blake3::hash(format!("{name}/{interface}").as_bytes()).to_hex()[..32];
@@ -23,29 +23,31 @@ pub(super) fn catalog(account: &Account, base: &str) -> Value {
         let (id, endpoints) = (&blake3::hash(name.as_bytes()).to_hex()[..32], ["public", "internal", "admin"].map(endpoint));
         json!({ "id": id, "name": name, "type": kind, "endpoints": endpoints })
     };
-    json!(Service::ALL.map(entry))
+    json!(CloudApi::ALL.map(entry))
 }
 
 /// The documents that need no token: what versions a service has.
-pub(super) fn versions(service: Service, question: &Question<'_>) -> Option<Answer> {
-    if !matches!(*question.method, Method::GET | Method::HEAD) {
+pub(super) fn versions(service: CloudApi, request: &ServiceRequest<'_>) -> Option<ServiceResponse> {
+    if !matches!(*request.method, Method::GET | Method::HEAD) {
         return None;
     }
-    let base = question.base;
+    let base = request.base;
     let link = |path: &str| json!([{ "rel": "self", "href": format!("{base}/{path}/") }]);
-    let answer = match (service, question.path) {
-        (Service::Identity, []) => Answer::new(300, json!({ "versions": { "values": [keystone(&link("identity/v3"))] } })),
-        (Service::Identity, ["v3"]) => Answer::new(200, json!({ "version": keystone(&link("identity/v3")) })),
-        (Service::Network, []) => {
+    let answer = match (service, request.path) {
+        (CloudApi::Identity, []) => {
+            ServiceResponse::new(300, json!({ "versions": { "values": [keystone(&link("identity/v3"))] } }))
+        }
+        (CloudApi::Identity, ["v3"]) => ServiceResponse::new(200, json!({ "version": keystone(&link("identity/v3")) })),
+        (CloudApi::Network, []) => {
             let version = json!({ "id": "v2.0", "status": "CURRENT", "links": link("network/v2.0") });
-            Answer::new(200, json!({ "versions": [version] }))
+            ServiceResponse::new(200, json!({ "versions": [version] }))
         }
-        (Service::LoadBalancer, []) => {
+        (CloudApi::LoadBalancer, []) => {
             let version = |id: &str, status: &str| json!({ "id": id, "status": status, "updated": "2021-07-23T00:00:00Z", "links": link("load-balancer/v2") });
-            Answer::new(200, json!({ "versions": [version("v2.0", "SUPPORTED"), version("v2.26", "CURRENT")] }))
+            ServiceResponse::new(200, json!({ "versions": [version("v2.0", "SUPPORTED"), version("v2.26", "CURRENT")] }))
         }
-        (Service::Compute, []) => Answer::new(200, json!({ "versions": [nova(&link("compute/v2.1"))] })),
-        (Service::Compute, ["v2.1"]) => Answer::new(200, json!({ "version": nova(&link("compute/v2.1")) })),
+        (CloudApi::Compute, []) => ServiceResponse::new(200, json!({ "versions": [nova(&link("compute/v2.1"))] })),
+        (CloudApi::Compute, ["v2.1"]) => ServiceResponse::new(200, json!({ "version": nova(&link("compute/v2.1")) })),
         _ => return None,
     };
     Some(answer)

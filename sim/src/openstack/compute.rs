@@ -4,8 +4,8 @@ use chrono::{DateTime, TimeDelta, Utc};
 use http::Method;
 use serde_json::{Value, json};
 
-use super::answer::{Answer, Question, Refusal};
-use super::state::{Kind, Owner, Rebooting, State, seconds};
+use super::protocol::{ServiceError, ServiceRequest, ServiceResponse};
+use super::state::{CloudKind, CloudOwner, CloudState, Rebooting, seconds};
 use crate::machine_daemon::PowerCycle;
 use crate::world::json::text;
 
@@ -14,57 +14,62 @@ const SOFT: TimeDelta = TimeDelta::seconds(25);
 /// The same where nobody asks the guest.
 const HARD: TimeDelta = TimeDelta::seconds(10);
 
-pub(super) fn answer(state: &mut State, question: &Question<'_>) -> Result<Answer, Refusal> {
-    let ["v2.1", "servers", path @ ..] = question.path else { return Err(no_such_path()) };
-    match (path, question.method) {
-        ([], &Method::GET) => list(state, question, brief),
-        (["detail"], &Method::GET) => list(state, question, whole),
-        ([id], &Method::GET) => Ok(Answer::new(200, json!({ "server": whole(known(state, id)?, question) }))),
-        ([id, "action"], &Method::POST) => act(state, id, question),
+pub(super) fn answer(state: &mut CloudState, request: &ServiceRequest<'_>) -> Result<ServiceResponse, ServiceError> {
+    let ["v2.1", "servers", path @ ..] = request.path else { return Err(no_such_path()) };
+    match (path, request.method) {
+        ([], &Method::GET) => list(state, request, brief),
+        (["detail"], &Method::GET) => list(state, request, whole),
+        ([id], &Method::GET) => Ok(ServiceResponse::new(200, json!({ "server": whole(known(state, id)?, request) }))),
+        ([id, "action"], &Method::POST) => act(state, id, request),
         ([id, "os-instance-actions"], &Method::GET) => {
             known(state, id)?;
             let actions = state.actions.get(*id).cloned().unwrap_or_default();
-            Ok(Answer::new(200, json!({ "instanceActions": actions.0 })))
+            Ok(ServiceResponse::new(200, json!({ "instanceActions": actions.0 })))
         }
-        ([id, "os-instance-actions", request], &Method::GET) => {
+        ([id, "os-instance-actions", request_id], &Method::GET) => {
             known(state, id)?;
-            let found = state.actions.get(*id).and_then(|all| all.0.iter().find(|action| action["request_id"] == *request));
-            let missing =
-                || Refusal::new(404, "itemNotFound", format!("Action for request_id {request} on instance {id} not found"));
-            Ok(Answer::new(200, json!({ "instanceAction": found.ok_or_else(missing)? })))
+            let found = state.actions.get(*id).and_then(|all| all.0.iter().find(|action| action["request_id"] == *request_id));
+            let missing = || {
+                ServiceError::new(404, "itemNotFound", format!("Action for request_id {request_id} on instance {id} not found"))
+            };
+            Ok(ServiceResponse::new(200, json!({ "instanceAction": found.ok_or_else(missing)? })))
         }
         _ => Err(no_such_path()),
     }
 }
 
-fn no_such_path() -> Refusal {
-    Refusal::new(404, "itemNotFound", "The resource could not be found.")
+fn no_such_path() -> ServiceError {
+    ServiceError::new(404, "itemNotFound", "The resource could not be found.")
 }
 
-fn known<'s>(state: &'s State, id: &str) -> Result<&'s Value, Refusal> {
-    let missing = || Refusal::new(404, "itemNotFound", format!("Instance {id} could not be found."));
-    state.get(Kind::Server, id).ok_or_else(missing)
+fn known<'s>(state: &'s CloudState, id: &str) -> Result<&'s Value, ServiceError> {
+    let missing = || ServiceError::new(404, "itemNotFound", format!("Instance {id} could not be found."));
+    state.get(CloudKind::Server, id).ok_or_else(missing)
 }
 
-fn list(state: &State, question: &Question<'_>, show: impl Fn(&Value, &Question<'_>) -> Value) -> Result<Answer, Refusal> {
-    let name = question.value("name").unwrap_or_default();
-    let status = question.value("status").unwrap_or_default().to_uppercase();
+fn list(
+    state: &CloudState,
+    request: &ServiceRequest<'_>,
+    show: impl Fn(&Value, &ServiceRequest<'_>) -> Value,
+) -> Result<ServiceResponse, ServiceError> {
+    let name = request.value("name").unwrap_or_default();
+    let status = request.value("status").unwrap_or_default().to_uppercase();
     let fits = |server: &&Value| matches(name, text(server, "/name")) && (status.is_empty() || text(server, "/status") == status);
-    let mut found: Vec<&Value> = state.all(Kind::Server).filter(fits).collect();
-    if let Some(marker) = question.value("marker") {
-        let missing = || Refusal::new(400, "badRequest", format!("marker [{marker}] not found"));
+    let mut found: Vec<&Value> = state.all(CloudKind::Server).filter(fits).collect();
+    if let Some(marker) = request.value("marker") {
+        let missing = || ServiceError::new(400, "badRequest", format!("marker [{marker}] not found"));
         let at = found.iter().position(|server| server["id"] == marker).ok_or_else(missing)?;
         found.drain(..=at);
     }
-    let limit = question.value("limit").and_then(|limit| limit.parse::<usize>().ok());
+    let limit = request.value("limit").and_then(|limit| limit.parse::<usize>().ok());
     let more = limit.is_some_and(|limit| found.len() > limit);
     found.truncate(limit.unwrap_or(usize::MAX));
-    let mut body = json!({ "servers": found.iter().map(|server| show(server, question)).collect::<Vec<_>>() });
+    let mut body = json!({ "servers": found.iter().map(|server| show(server, request)).collect::<Vec<_>>() });
     if let (true, Some(limit), Some(last)) = (more, limit, found.last()) {
-        let href = format!("{}{}?limit={limit}&marker={}", question.base, question.whole_path, text(last, "/id"));
+        let href = format!("{}{}?limit={limit}&marker={}", request.base, request.whole_path, text(last, "/id"));
         body["servers_links"] = json!([{ "rel": "next", "href": href }]);
     }
-    Ok(Answer::new(200, body))
+    Ok(ServiceResponse::new(200, body))
 }
 
 /// Whether a name fits what is asked for: a regular expression, of which `^`, `$`, `.*` and letters are understood.
@@ -81,59 +86,59 @@ fn matches(pattern: &str, name: &str) -> bool {
     !to_end || rest.is_empty() || pattern.ends_with(".*")
 }
 
-fn brief(server: &Value, question: &Question<'_>) -> Value {
-    json!({ "id": server["id"], "name": server["name"], "links": links(server, question) })
+fn brief(server: &Value, request: &ServiceRequest<'_>) -> Value {
+    json!({ "id": server["id"], "name": server["name"], "links": links(server, request) })
 }
 
-fn whole(server: &Value, question: &Question<'_>) -> Value {
+fn whole(server: &Value, request: &ServiceRequest<'_>) -> Value {
     let mut shown = server.clone();
-    shown["links"] = links(server, question);
+    shown["links"] = links(server, request);
     shown
 }
 
-fn links(server: &Value, question: &Question<'_>) -> Value {
-    let at = |path: &str| format!("{}/compute/{path}/{}", question.base, text(server, "/id"));
+fn links(server: &Value, request: &ServiceRequest<'_>) -> Value {
+    let at = |path: &str| format!("{}/compute/{path}/{}", request.base, text(server, "/id"));
     json!([{ "rel": "self", "href": at("v2.1/servers") }, { "rel": "bookmark", "href": at("servers") }])
 }
 
-fn act(state: &mut State, id: &str, question: &Question<'_>) -> Result<Answer, Refusal> {
+fn act(state: &mut CloudState, id: &str, request: &ServiceRequest<'_>) -> Result<ServiceResponse, ServiceError> {
     let server = known(state, id)?;
-    let kind = text(question.body, "/reboot/type").to_uppercase();
+    let kind = text(request.body, "/reboot/type").to_uppercase();
     let is_soft = match kind.as_str() {
         "SOFT" => true,
         "HARD" => false,
-        _ => return Err(Refusal::new(400, "badRequest", "Invalid input for field/attribute type.")),
+        _ => return Err(ServiceError::new(400, "badRequest", "Invalid input for field/attribute type.")),
     };
     let doing = text(server, "/OS-EXT-STS:task_state");
     if is_soft && !doing.is_empty() {
         let message = format!("Cannot 'reboot' instance {id} while it is in task_state {doing}");
-        return Err(Refusal::new(409, "conflictingRequest", message));
+        return Err(ServiceError::new(409, "conflictingRequest", message));
     }
     let node = text(server, "/name").to_owned();
     let (task, status, takes) = if is_soft { ("rebooting", "REBOOT", SOFT) } else { ("rebooting_hard", "HARD_REBOOT", HARD) };
-    if let Some(server) = state.get_mut(Kind::Server, id) {
+    if let Some(server) = state.get_mut(CloudKind::Server, id) {
         server["OS-EXT-STS:task_state"] = json!(task);
         server["status"] = json!(status);
-        server["updated"] = json!(seconds(question.now));
+        server["updated"] = json!(seconds(request.now));
     }
-    state.rebooting.insert(id.to_owned(), Rebooting { until: question.now + takes });
-    let action = json!({ "action": "reboot", "instance_uuid": id, "request_id": question.request_id, "message": null,
+    state.rebooting.insert(id.to_owned(), Rebooting { until: request.now + takes });
+    let action = json!({ "action": "reboot", "instance_uuid": id, "request_id": request.request_id, "message": null,
         "user_id": state.account.user_id, "project_id": state.account.project_id,
-        "start_time": question.now.format("%Y-%m-%dT%H:%M:%S%.6f").to_string() });
+        "start_time": request.now.format("%Y-%m-%dT%H:%M:%S%.6f").to_string() });
     state.actions.entry(id.to_owned()).or_default().0.insert(0, action);
-    if state.owner(id) == Some(&Owner::Cluster) {
+    if state.owner(id) == Some(&CloudOwner::Cluster) {
         state.power_cycles.push(PowerCycle { node, hard: !is_soft });
     }
-    Ok(Answer::empty(202))
+    Ok(ServiceResponse::empty(202))
 }
 
-impl State {
+impl CloudState {
     /// Ends the reboots whose time is over.
     pub(super) fn settle_servers(&mut self, now: DateTime<Utc>) {
         let over: Vec<String> = self.rebooting.iter().filter(|(_, one)| one.until <= now).map(|(id, _)| id.clone()).collect();
         for id in over {
             let until = self.rebooting.remove(&id).map_or(now, |one| one.until);
-            if let Some(server) = self.get_mut(Kind::Server, &id) {
+            if let Some(server) = self.get_mut(CloudKind::Server, &id) {
                 server["OS-EXT-STS:task_state"] = Value::Null;
                 server["status"] = json!("ACTIVE");
                 server["updated"] = json!(seconds(until));

@@ -7,16 +7,16 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use super::account::Account;
-use super::answer::Service;
-use super::state::{CloudObject, CloudRecord, Kind, State, Transition};
+use super::account::SimAccount;
+use super::protocol::CloudApi;
+use super::state::{CloudKind, CloudObject, CloudRecord, CloudState, Transition};
 use crate::clock::SimClock;
 use crate::machine_daemon::Units;
 
 /// The cloud under the cluster; clones are the same one.
 #[derive(Clone)]
 pub struct OpenStack {
-    pub(super) state: Arc<Mutex<State>>,
+    pub(super) state: Arc<Mutex<CloudState>>,
     pub(super) clock: SimClock,
     /// The machines that the servers are.
     pub(super) machines: Arc<Units>,
@@ -37,16 +37,16 @@ pub(super) struct CloudFaults {
     /// Mutating calls so far.
     pub(super) calls: usize,
     /// When which services are out of service; all, if none is named.
-    pub(super) away: Vec<(Option<Service>, DateTime<Utc>, DateTime<Utc>)>,
+    pub(super) away: Vec<(Option<CloudApi>, DateTime<Utc>, DateTime<Utc>)>,
 }
 
 impl OpenStack {
-    pub(crate) fn new(state: State, clock: SimClock, machines: Arc<Units>) -> Self {
+    pub(crate) fn new(state: CloudState, clock: SimClock, machines: Arc<Units>) -> Self {
         Self { state: Arc::new(Mutex::new(state)), clock, machines, faults: Arc::default() }
     }
 
     /// The state, with everything in it that is due.
-    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, CloudState> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.settle(self.clock.now());
         state.settle_servers(self.clock.now());
@@ -54,7 +54,7 @@ impl OpenStack {
     }
 
     /// The credentials that are let in.
-    pub fn account(&self) -> Account {
+    pub fn account(&self) -> SimAccount {
         self.lock().account.clone()
     }
 
@@ -80,7 +80,7 @@ impl OpenStack {
     }
 
     /// Changes an object past the services, as if somebody had done it long ago.
-    pub fn change(&self, kind: Kind, id: &str, change: impl FnOnce(&mut Value)) {
+    pub fn change(&self, kind: CloudKind, id: &str, change: impl FnOnce(&mut Value)) {
         if let Some(object) = self.lock().get_mut(kind, id) {
             change(object);
         }
@@ -90,7 +90,7 @@ impl OpenStack {
     pub fn hold_load_balancer(&self, id: &str, time: Duration) {
         let until = self.clock.now() + TimeDelta::from_std(time).unwrap_or(TimeDelta::MAX);
         let mut state = self.lock();
-        if let Some(balancer) = state.get_mut(Kind::LoadBalancer, id) {
+        if let Some(balancer) = state.get_mut(CloudKind::LoadBalancer, id) {
             balancer["provisioning_status"] = json!("PENDING_UPDATE");
             state.transitions.insert(id.to_owned(), Transition::active(until));
         }
@@ -102,7 +102,7 @@ impl OpenStack {
         state.transitions.remove(id);
         if status == "DELETED" {
             state.drop_load_balancer(id);
-        } else if let Some(balancer) = state.get_mut(Kind::LoadBalancer, id) {
+        } else if let Some(balancer) = state.get_mut(CloudKind::LoadBalancer, id) {
             balancer["provisioning_status"] = json!(status);
         }
     }

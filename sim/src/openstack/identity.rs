@@ -4,17 +4,17 @@ use chrono::{DateTime, TimeDelta, Utc};
 use http::{HeaderMap, Method};
 use serde_json::{Value, json};
 
-use super::account::Account;
-use super::answer::{Answer, Question, Refusal};
+use super::account::SimAccount;
 use super::catalog::catalog;
-use super::state::State;
+use super::protocol::{ServiceError, ServiceRequest, ServiceResponse};
+use super::state::CloudState;
 use crate::world::json::text;
 
 /// How long a token is good.
 const TOKEN_LIFE: TimeDelta = TimeDelta::hours(1);
 
 /// Whether a request carries a token that is good.
-pub(super) fn lets_in(state: &State, headers: &HeaderMap, now: DateTime<Utc>) -> bool {
+pub(super) fn is_authorized(state: &CloudState, headers: &HeaderMap, now: DateTime<Utc>) -> bool {
     token_in(headers, "x-auth-token").and_then(|token| state.tokens.get(token)).is_some_and(|end| now < *end)
 }
 
@@ -22,57 +22,61 @@ fn token_in<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name).and_then(|value| value.to_str().ok())
 }
 
-pub(super) fn answer(state: &mut State, question: &Question<'_>, headers: &HeaderMap) -> Result<Answer, Refusal> {
-    let ["v3", "auth", "tokens"] = question.path else { return Err(not_found(question)) };
-    if *question.method == Method::POST {
-        return issue(state, question);
+pub(super) fn answer(
+    state: &mut CloudState,
+    request: &ServiceRequest<'_>,
+    headers: &HeaderMap,
+) -> Result<ServiceResponse, ServiceError> {
+    let ["v3", "auth", "tokens"] = request.path else { return Err(not_found(request)) };
+    if *request.method == Method::POST {
+        return issue(state, request);
     }
-    if !lets_in(state, headers, question.now) {
-        return Err(Refusal::unauthorized());
+    if !is_authorized(state, headers, request.now) {
+        return Err(ServiceError::unauthorized());
     }
     let subject = token_in(headers, "x-subject-token").unwrap_or_default().to_owned();
-    let end = state.tokens.get(&subject).copied().filter(|end| question.now < *end);
-    let gone = || Refusal::new(404, "", "Could not recognize Fernet token");
+    let end = state.tokens.get(&subject).copied().filter(|end| request.now < *end);
+    let gone = || ServiceError::new(404, "", "Could not recognize Fernet token");
     let end = end.ok_or_else(gone)?;
-    match *question.method {
-        Method::GET | Method::HEAD => Ok(shown(state, question, "token", &subject, end, 200)),
+    match *request.method {
+        Method::GET | Method::HEAD => Ok(shown(state, request, "token", &subject, end, 200)),
         Method::DELETE => {
             state.tokens.remove(&subject);
-            Ok(Answer::empty(204))
+            Ok(ServiceResponse::empty(204))
         }
-        _ => Err(Refusal::no_such_method()),
+        _ => Err(ServiceError::no_such_method()),
     }
 }
 
-fn not_found(question: &Question<'_>) -> Refusal {
+fn not_found(request: &ServiceRequest<'_>) -> ServiceError {
     let server = "The requested URL was not found on the server. If you entered the URL manually please check your spelling and try again.";
-    match question.path {
-        ["v3", ..] => Refusal::new(404, "", server),
-        _ => Refusal::no_such_path(),
+    match request.path {
+        ["v3", ..] => ServiceError::new(404, "", server),
+        _ => ServiceError::no_such_path(),
     }
 }
 
-fn issue(state: &mut State, question: &Question<'_>) -> Result<Answer, Refusal> {
-    let identity = &question.body["auth"]["identity"];
+fn issue(state: &mut CloudState, request: &ServiceRequest<'_>) -> Result<ServiceResponse, ServiceError> {
+    let identity = &request.body["auth"]["identity"];
     let method = text(identity, "/methods/0");
     let known = match method {
-        "password" => knows_password(&state.account, &question.body["auth"]),
+        "password" => knows_password(&state.account, &request.body["auth"]),
         "application_credential" => knows_secret(&state.account, &identity["application_credential"]),
-        _ => return Err(Refusal::new(400, "", format!("Invalid input for field 'identity/methods/0': {method:?}"))),
+        _ => return Err(ServiceError::new(400, "", format!("Invalid input for field 'identity/methods/0': {method:?}"))),
     };
     if !known {
-        return Err(Refusal::unauthorized());
+        return Err(ServiceError::unauthorized());
     }
     let token = format!("gAAAAA{}", state.id().replace('-', ""));
-    let end = question.now + TOKEN_LIFE;
+    let end = request.now + TOKEN_LIFE;
     state.tokens.insert(token.clone(), end);
-    let mut answer = shown(state, question, method, &token, end, 201);
+    let mut answer = shown(state, request, method, &token, end, 201);
     answer.headers.push(("x-subject-token", token));
     Ok(answer)
 }
 
 /// The user's password, for the project that there is.
-fn knows_password(account: &Account, auth: &Value) -> bool {
+fn knows_password(account: &SimAccount, auth: &Value) -> bool {
     let user = &auth["identity"]["password"]["user"];
     let project = &auth["scope"]["project"];
     let fits_project = names(project, &account.project_id, account.project, account.domain);
@@ -80,7 +84,7 @@ fn knows_password(account: &Account, auth: &Value) -> bool {
 }
 
 /// The application credential, by its id or by its name and user.
-fn knows_secret(account: &Account, given: &Value) -> bool {
+fn knows_secret(account: &SimAccount, given: &Value) -> bool {
     let by_id = text(given, "/id") == account.application_credential_id;
     let by_name = text(given, "/name") == account.application_credential_name
         && names(&given["user"], &account.user_id, account.username, account.domain);
@@ -96,7 +100,14 @@ fn names(given: &Value, id: &str, name: &str, domain: &str) -> bool {
 /// The id of the only domain.
 const DOMAIN_ID: &str = "default";
 
-fn shown(state: &State, question: &Question<'_>, method: &str, token: &str, end: DateTime<Utc>, code: u16) -> Answer {
+fn shown(
+    state: &CloudState,
+    request: &ServiceRequest<'_>,
+    method: &str,
+    token: &str,
+    end: DateTime<Utc>,
+    code: u16,
+) -> ServiceResponse {
     let account = &state.account;
     let domain = json!({ "id": DOMAIN_ID, "name": account.domain });
     let micros = |at: DateTime<Utc>| at.format("%Y-%m-%dT%H:%M:%S.%6fZ").to_string();
@@ -107,11 +118,11 @@ fn shown(state: &State, question: &Question<'_>, method: &str, token: &str, end:
         "roles": [{ "id": "9fe2ff9ee4384b1894a90878d3e92bab", "name": "member" }],
         "audit_ids": [&blake3::hash(token.as_bytes()).to_hex()[..22]],
         "issued_at": micros(end - TOKEN_LIFE), "expires_at": micros(end),
-        "catalog": catalog(account, question.base),
+        "catalog": catalog(account, request.base),
     });
     if method == "application_credential" {
         body["application_credential"] =
             json!({ "id": account.application_credential_id, "name": account.application_credential_name, "restricted": true });
     }
-    Answer::new(code, json!({ "token": body }))
+    ServiceResponse::new(code, json!({ "token": body }))
 }

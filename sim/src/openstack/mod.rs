@@ -4,21 +4,21 @@
 //! of the cluster. What they answer where something is in use, pending or gone is what the real services answer.
 
 mod account;
-mod answer;
 mod catalog;
 mod compute;
 mod handle;
 mod identity;
 mod load_balancer;
 mod network;
+mod protocol;
 mod service;
 mod state;
 
-pub use account::Account;
+pub use account::SimAccount;
 pub(crate) use compute::server;
 pub use handle::OpenStack;
 pub(crate) use load_balancer::balancer;
 pub(crate) use network::objects;
 pub(crate) use service::serves;
-pub(crate) use state::State;
-pub use state::{CloudObject, CloudRecord, Kind, Owner};
+pub(crate) use state::CloudState;
+pub use state::{CloudKind, CloudObject, CloudOwner, CloudRecord};

@@ -5,9 +5,9 @@ use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, Response, StatusCode, header};
 use serde_json::Value;
 
-use super::answer::{Answer, Question, Refusal, Service};
 use super::handle::OpenStack;
-use super::state::{CloudRecord, State};
+use super::protocol::{CloudApi, ServiceError, ServiceRequest, ServiceResponse};
+use super::state::{CloudRecord, CloudState};
 use super::{catalog, compute, identity, load_balancer, network};
 use crate::api::{ConnectionLost, SimBody};
 
@@ -16,9 +16,9 @@ pub(crate) fn serves(path: &str) -> bool {
     service_of(path).is_some()
 }
 
-fn service_of(path: &str) -> Option<Service> {
+fn service_of(path: &str) -> Option<CloudApi> {
     let first = path.split('/').nth(1)?;
-    Service::ALL.into_iter().find(|service| service.prefix() == first)
+    CloudApi::ALL.into_iter().find(|service| service.prefix() == first)
 }
 
 /// The name of the cloud where a request does not say by which it came.
@@ -29,7 +29,7 @@ impl OpenStack {
     pub(crate) fn answer(&self, parts: &Parts, body: &Bytes) -> Result<Response<SimBody>, ConnectionLost> {
         let path = parts.uri.path();
         let Some(service) = service_of(path) else { return Err(ConnectionLost::Reset) };
-        let mutating = service != Service::Identity && !matches!(parts.method, Method::GET | Method::HEAD | Method::OPTIONS);
+        let mutating = service != CloudApi::Identity && !matches!(parts.method, Method::GET | Method::HEAD | Method::OPTIONS);
         let now = self.clock.now();
         let (lost, away) = {
             let mut faults = self.faults();
@@ -64,31 +64,31 @@ impl OpenStack {
         Ok(reply)
     }
 
-    fn ask(&self, state: &mut State, service: Service, parts: &Parts, body: &Value, request_id: &str) -> Answer {
+    fn ask(&self, state: &mut CloudState, service: CloudApi, parts: &Parts, body: &Value, request_id: &str) -> ServiceResponse {
         let whole_path = parts.uri.path();
         let segments: Vec<&str> = whole_path.split('/').filter(|part| !part.is_empty()).skip(1).collect();
         let query = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes()).into_owned().collect::<Vec<_>>();
         let base = base(parts);
         let now = self.clock.now();
         let (method, path, query) = (&parts.method, segments.as_slice(), query.as_slice());
-        let question = Question { method, path, query, body, base: &base, whole_path, request_id, now };
-        let answered = if let Some(versions) = catalog::versions(service, &question) {
+        let request = ServiceRequest { method, path, query, body, base: &base, whole_path, request_id, now };
+        let answered = if let Some(versions) = catalog::versions(service, &request) {
             Ok(versions)
-        } else if service == Service::Identity {
-            identity::answer(state, &question, &parts.headers)
-        } else if !identity::lets_in(state, &parts.headers, now) {
-            Err(Refusal::unauthorized())
+        } else if service == CloudApi::Identity {
+            identity::answer(state, &request, &parts.headers)
+        } else if !identity::is_authorized(state, &parts.headers, now) {
+            Err(ServiceError::unauthorized())
         } else {
             match service {
-                Service::Identity => Err(Refusal::no_such_path()),
-                Service::Network => network::answer(state, &question),
-                Service::LoadBalancer => load_balancer::answer(state, &question),
-                Service::Compute => compute::answer(state, &question),
+                CloudApi::Identity => Err(ServiceError::no_such_path()),
+                CloudApi::Network => network::answer(state, &request),
+                CloudApi::LoadBalancer => load_balancer::answer(state, &request),
+                CloudApi::Compute => compute::answer(state, &request),
             }
         };
         answered.unwrap_or_else(|refusal| {
-            let mut answer = Answer::new(refusal.code, service.render(&refusal));
-            if refusal.code == 401 && service != Service::Identity {
+            let mut answer = ServiceResponse::new(refusal.code, service.render(&refusal));
+            if refusal.code == 401 && service != CloudApi::Identity {
                 answer.headers.push(("www-authenticate", format!("Keystone uri=\"{base}/identity\"")));
             }
             answer
@@ -105,7 +105,7 @@ fn base(parts: &Parts) -> String {
     host.map_or_else(|| NAMELESS.to_owned(), |host| format!("https://{host}"))
 }
 
-fn render(answer: &Answer) -> Response<SimBody> {
+fn render(answer: &ServiceResponse) -> Response<SimBody> {
     let body = if answer.body.is_null() { vec![] } else { answer.body.to_string().into_bytes() };
     let mut reply = plain(answer.code, body, "application/json");
     for (name, value) in &answer.headers {

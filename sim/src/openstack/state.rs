@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
-use super::account::Account;
+use super::account::SimAccount;
 use crate::machine_daemon::PowerCycle;
 use crate::rng::Rng;
 use crate::world::json::text;
 
 /// A kind of object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
+pub enum CloudKind {
     /// A network of Neutron.
     Network,
     /// A subnet.
@@ -35,7 +35,7 @@ pub enum Kind {
     Server,
 }
 
-impl Kind {
+impl CloudKind {
     /// Every kind that Neutron serves.
     pub(super) const NETWORK: [Self; 8] = [
         Self::Network,
@@ -77,7 +77,7 @@ impl Kind {
 
 /// Whose an object is.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Owner {
+pub enum CloudOwner {
     /// Kuryr of this cluster: to be cleaned up once another plugin took over.
     Kuryr,
     /// The rest of this cluster: its machines, their network, ports and router, and what its cloud controller makes.
@@ -92,21 +92,21 @@ pub enum Owner {
 #[derive(Clone, Debug, PartialEq)]
 pub struct CloudObject {
     /// What it is.
-    pub kind: Kind,
+    pub kind: CloudKind,
     /// Its id.
     pub id: String,
     /// Whose it is; what a client made belongs to nobody.
-    pub owner: Option<Owner>,
+    pub owner: Option<CloudOwner>,
     /// As the service shows it.
     pub object: Value,
 }
 
 /// Everything that the services know.
 #[derive(Debug)]
-pub(crate) struct State {
-    tables: BTreeMap<Kind, BTreeMap<String, Value>>,
-    owners: BTreeMap<String, Owner>,
-    pub(super) account: Account,
+pub(crate) struct CloudState {
+    tables: BTreeMap<CloudKind, BTreeMap<String, Value>>,
+    owners: BTreeMap<String, CloudOwner>,
+    pub(super) account: SimAccount,
     /// When each token ends.
     pub(super) tokens: BTreeMap<String, DateTime<Utc>>,
     /// What load balancers become next.
@@ -118,7 +118,7 @@ pub(crate) struct State {
     /// Servers that reboot.
     pub(super) rebooting: BTreeMap<String, Rebooting>,
     /// What was done to servers.
-    pub(super) actions: BTreeMap<String, Actions>,
+    pub(super) actions: BTreeMap<String, ActionLog>,
     /// Machines whose power is to be taken away and given back.
     pub(super) power_cycles: Vec<PowerCycle>,
     pub(super) audit: Vec<CloudRecord>,
@@ -129,10 +129,10 @@ pub(crate) struct State {
     rng: Rng,
 }
 
-impl State {
+impl CloudState {
     pub(crate) fn new(seed: u64) -> Self {
         let mut rng = Rng::new(seed).fork("openstack");
-        let account = Account::invent(&mut rng);
+        let account = SimAccount::invent(&mut rng);
         Self {
             tables: BTreeMap::new(),
             owners: BTreeMap::new(),
@@ -162,7 +162,7 @@ impl State {
     }
 
     /// Stores an object; returns its id.
-    pub(crate) fn put(&mut self, kind: Kind, owner: Option<&Owner>, object: Value) -> String {
+    pub(crate) fn put(&mut self, kind: CloudKind, owner: Option<&CloudOwner>, object: Value) -> String {
         let id = text(&object, "/id").to_owned();
         if let Some(owner) = owner {
             self.owners.insert(id.clone(), owner.clone());
@@ -172,46 +172,46 @@ impl State {
     }
 
     /// Whose an object is.
-    pub(crate) fn owner(&self, id: &str) -> Option<&Owner> {
+    pub(crate) fn owner(&self, id: &str) -> Option<&CloudOwner> {
         self.owners.get(id)
     }
 
     /// Forgets an object.
-    pub(crate) fn remove(&mut self, kind: Kind, id: &str) -> Option<Value> {
+    pub(crate) fn remove(&mut self, kind: CloudKind, id: &str) -> Option<Value> {
         let object = self.tables.get_mut(&kind)?.remove(id)?;
-        if let Some(owner) = self.owners.remove(id).filter(|owner| *owner != Owner::Kuryr) {
+        if let Some(owner) = self.owners.remove(id).filter(|owner| *owner != CloudOwner::Kuryr) {
             self.lost.push(CloudObject { kind, id: id.to_owned(), owner: Some(owner), object: object.clone() });
         }
-        if kind == Kind::Port {
+        if kind == CloudKind::Port {
             self.detach_floating_ips(id);
         }
         Some(object)
     }
 
     /// Removes an object for its owner, which does not count as a loss.
-    pub(crate) fn release(&mut self, kind: Kind, id: &str) {
+    pub(crate) fn release(&mut self, kind: CloudKind, id: &str) {
         self.owners.remove(id);
         self.remove(kind, id);
     }
 
     /// The object of this id.
-    pub(crate) fn get(&self, kind: Kind, id: &str) -> Option<&Value> {
+    pub(crate) fn get(&self, kind: CloudKind, id: &str) -> Option<&Value> {
         self.tables.get(&kind)?.get(id)
     }
 
     /// The object of this id, to change it.
-    pub(crate) fn get_mut(&mut self, kind: Kind, id: &str) -> Option<&mut Value> {
+    pub(crate) fn get_mut(&mut self, kind: CloudKind, id: &str) -> Option<&mut Value> {
         self.tables.get_mut(&kind)?.get_mut(id)
     }
 
     /// All objects of a kind, by id.
-    pub(crate) fn all(&self, kind: Kind) -> impl Iterator<Item = &Value> {
+    pub(crate) fn all(&self, kind: CloudKind) -> impl Iterator<Item = &Value> {
         self.tables.get(&kind).into_iter().flat_map(BTreeMap::values)
     }
 
     /// All objects of every kind.
     pub(super) fn objects(&self) -> Vec<CloudObject> {
-        let of = |kind: Kind, id: &String, object: &Value| CloudObject {
+        let of = |kind: CloudKind, id: &String, object: &Value| CloudObject {
             kind,
             id: id.clone(),
             owner: self.owners.get(id).cloned(),
@@ -221,7 +221,7 @@ impl State {
     }
 
     /// Notes that an object changed.
-    pub(super) fn touch(&mut self, kind: Kind, id: &str, now: DateTime<Utc>) {
+    pub(super) fn touch(&mut self, kind: CloudKind, id: &str, now: DateTime<Utc>) {
         if let Some(object) = self.get_mut(kind, id) {
             object["updated_at"] = json!(seconds(now));
             object["revision_number"] = json!(object["revision_number"].as_u64().unwrap_or(0) + 1);
@@ -253,7 +253,7 @@ pub struct CloudRecord {
 
 /// What was done to a server, newest first.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Actions(pub(super) Vec<Value>);
+pub(super) struct ActionLog(pub(super) Vec<Value>);
 
 /// A reboot that Nova has not finished.
 #[derive(Clone, Copy, Debug)]
@@ -265,11 +265,11 @@ pub(super) struct Rebooting {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Transition {
     pub(super) at: DateTime<Utc>,
-    pub(super) to: Next,
+    pub(super) to: TransitionTarget,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Next {
+pub(super) enum TransitionTarget {
     Active,
     Error,
     Gone,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::terms::Terms;
+use super::parameters::FaultParameters;
 use crate::world::graph::Applies;
 
 /// When a fault begins.
@@ -102,7 +102,7 @@ pub enum WorldFault {
         #[serde(default)]
         when: When,
         /// Why.
-        reason: Refusal,
+        reason: PayloadFailure,
         /// The release; every one when absent.
         version: Option<String>,
         /// Minutes after its first try at which it can.
@@ -320,7 +320,7 @@ pub enum Pressure {
 
 /// Why a release cannot be loaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Refusal {
+pub enum PayloadFailure {
     /// The image or its signature cannot be fetched.
     RetrievePayload,
     /// The image is another version than its name says.
@@ -341,7 +341,7 @@ impl WorldFault {
     }
 
     /// When it begins, how long it lasts, and what it names.
-    pub fn terms(&self) -> Terms<'_> {
+    pub fn terms(&self) -> FaultParameters<'_> {
         match self {
             Self::DrainBlocked { when, node, minutes }
             | Self::NodeStuck { when, node, minutes }
@@ -352,27 +352,29 @@ impl WorldFault {
             | Self::SigningRequestPending { when, node, minutes }
             | Self::PodStuck { when, node, minutes }
             | Self::RaftCut { when, node, minutes }
-            | Self::RaftHangs { when, node, minutes } => Terms::of(*when, *minutes).node(node),
+            | Self::RaftHangs { when, node, minutes } => FaultParameters::of(*when, *minutes).node(node),
             Self::NodeRebootsTwice { when, node }
             | Self::MachineDeleted { when, node }
             | Self::NodeUncordoned { when, node }
             | Self::RaftCrashes { when, node }
             | Self::RaftRejoins { when, node }
-            | Self::PodsStranded { when, node } => Terms::of(*when, None).node(node),
-            Self::OperatorDegraded { when, operator, minutes, .. } => Terms::of(*when, *minutes).operator(operator),
-            Self::OperatorSlow { when, operator, .. } => Terms::of(*when, None).operator(operator),
-            Self::UpdateRefused { when, version, minutes, .. } => Terms::of(*when, *minutes).releases(version.as_deref(), None),
+            | Self::PodsStranded { when, node } => FaultParameters::of(*when, None).node(node),
+            Self::OperatorDegraded { when, operator, minutes, .. } => FaultParameters::of(*when, *minutes).operator(operator),
+            Self::OperatorSlow { when, operator, .. } => FaultParameters::of(*when, None).operator(operator),
+            Self::UpdateRefused { when, version, minutes, .. } => {
+                FaultParameters::of(*when, *minutes).releases(version.as_deref(), None)
+            }
             Self::PoolDegraded { when, pool, minutes, .. } | Self::PoolPaused { when, pool, minutes } => {
-                Terms::of(*when, *minutes).pool(pool)
+                FaultParameters::of(*when, *minutes).pool(pool)
             }
-            Self::MachineConfigAdded { when, pool } => Terms::of(*when, None).pool(pool),
+            Self::MachineConfigAdded { when, pool } => FaultParameters::of(*when, None).pool(pool),
             Self::EdgeWithdrawn { when, from, to } | Self::RiskChanged { when, from, to, .. } => {
-                Terms::of(*when, None).releases(Some(from), Some(to))
+                FaultParameters::of(*when, None).releases(Some(from), Some(to))
             }
-            Self::EtcdSlow { when, minutes, .. } => Terms::of(*when, *minutes),
-            Self::ApiAway { when, minutes } => Terms::of(*when, Some(*minutes)),
+            Self::EtcdSlow { when, minutes, .. } => FaultParameters::of(*when, *minutes),
+            Self::ApiAway { when, minutes } => FaultParameters::of(*when, Some(*minutes)),
             Self::SignerEnds { when, .. } | Self::ClockJump { when, .. } | Self::MigrationTakenBack { when } => {
-                Terms::of(*when, None)
+                FaultParameters::of(*when, None)
             }
         }
     }

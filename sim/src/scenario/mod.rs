@@ -2,11 +2,11 @@
 
 mod fault;
 mod names;
-mod terms;
+mod parameters;
 
-pub use fault::{Pressure, Refusal, When, WorldFault};
+pub use fault::{PayloadFailure, Pressure, When, WorldFault};
 pub use names::UnknownName;
-pub use terms::Terms;
+pub use parameters::FaultParameters;
 
 use std::path::{Path, PathBuf};
 
@@ -15,7 +15,7 @@ use serde_json::Value;
 use thiserror::Error;
 
 use crate::api::Verb;
-use crate::faults::{self, ApiFault, Effect, Match};
+use crate::faults::{self, ApiFault, FaultEffect, Match};
 
 /// Everything scripted that goes wrong: at the API server and in the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -89,7 +89,7 @@ impl Scenario {
         let world = vec![
             WorldFault::UpdateRefused {
                 when: When::default(),
-                reason: Refusal::RetrievePayload,
+                reason: PayloadFailure::RetrievePayload,
                 version: None,
                 minutes: Some(12.0),
             },
@@ -176,19 +176,19 @@ fn unquote_numbers(value: &mut Value) {
 fn harsh_api() -> Vec<ApiFault> {
     let now_and_then = |probability, verbs: &[Verb], effect| ApiFault {
         on: Match { verbs: verbs.to_vec(), ..Match::default() },
-        when: faults::When { probability: Some(probability), ..faults::When::default() },
+        when: faults::FaultTrigger { probability: Some(probability), ..faults::FaultTrigger::default() },
         effect,
     };
-    let answer = |code, retry_after_seconds, applied| Effect::Status { code, retry_after_seconds, applied };
+    let answer = |code, retry_after_seconds, applied| FaultEffect::Status { code, retry_after_seconds, applied };
     let reads = [Verb::Get, Verb::List, Verb::Watch];
     vec![
         now_and_then(0.02, &[], answer(429, Some(1), false)),
         now_and_then(0.02, &reads, answer(503, Some(2), false)),
         now_and_then(0.05, &[Verb::Patch], answer(504, None, true)),
-        now_and_then(0.05, &[Verb::Patch], Effect::ResetBefore),
-        now_and_then(0.05, &[Verb::Patch], Effect::ResetAfter),
-        now_and_then(0.3, &[Verb::Watch], Effect::DropWatch { after_events: 200 }),
-        now_and_then(0.05, &[Verb::Watch], Effect::ExpireWatch),
+        now_and_then(0.05, &[Verb::Patch], FaultEffect::ResetBefore),
+        now_and_then(0.05, &[Verb::Patch], FaultEffect::ResetAfter),
+        now_and_then(0.3, &[Verb::Watch], FaultEffect::DropWatch { after_events: 200 }),
+        now_and_then(0.05, &[Verb::Watch], FaultEffect::ExpireWatch),
     ]
 }
 

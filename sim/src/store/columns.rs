@@ -375,13 +375,13 @@ fn operator_version(co: &Value) -> Value {
 }
 
 fn operator_message(co: &Value) -> Value {
-    let told = |kind: &str| condition(co, kind).map(|c| &c["message"]);
+    let reported = |kind: &str| condition(co, kind).map(|c| &c["message"]);
     if condition(co, "Available").is_some_and(|c| c["status"] == "False") {
-        or_text(told("Available"), "")
+        or_text(reported("Available"), "")
     } else if is_true(co, "Degraded") {
-        or_text(told("Degraded"), "")
+        or_text(reported("Degraded"), "")
     } else if is_true(co, "Progressing") {
-        or_text(told("Progressing"), "")
+        or_text(reported("Progressing"), "")
     } else {
         json!("")
     }

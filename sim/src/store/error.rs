@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::Resource;
+use super::ResourceType;
 
 /// A refused request; renders as a `metav1.Status`.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
@@ -24,7 +24,7 @@ const NO_SUCH_PATH: &str = "NoSuchPath";
 
 /// One cause in a Status' details.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cause {
+pub struct StatusCause {
     /// The machine-readable reason, e.g. `FieldValueInvalid`.
     pub reason: &'static str,
     /// The field at fault, e.g. `spec.paused`.
@@ -33,7 +33,7 @@ pub struct Cause {
     pub message: String,
 }
 
-impl Cause {
+impl StatusCause {
     /// A cause of this reason at this field.
     pub fn new(reason: &'static str, field: impl Into<String>, message: impl Into<String>) -> Self {
         Self { reason, field: field.into(), message: message.into() }
@@ -47,7 +47,7 @@ impl ApiError {
     }
 
     /// 404: no such object.
-    pub fn not_found(r: &Resource, name: &str) -> Self {
+    pub fn not_found(r: &ResourceType, name: &str) -> Self {
         Self::new(404, "NotFound", format!("{} \"{name}\" not found", r.qualified())).about(r, name, &[])
     }
 
@@ -67,18 +67,18 @@ impl ApiError {
     }
 
     /// 409: the object is already there.
-    pub fn already_exists(r: &Resource, name: &str) -> Self {
+    pub fn already_exists(r: &ResourceType, name: &str) -> Self {
         Self::new(409, "AlreadyExists", format!("{} \"{name}\" already exists", r.qualified())).about(r, name, &[])
     }
 
     /// 409: the object is not the one that the caller had in mind.
-    pub fn conflict(r: &Resource, name: &str, why: &str) -> Self {
+    pub fn conflict(r: &ResourceType, name: &str, why: &str) -> Self {
         let message = format!("Operation cannot be fulfilled on {} \"{name}\": {why}", r.qualified());
         Self::new(409, "Conflict", message).about(r, name, &[])
     }
 
     /// 422: the object would not be valid.
-    pub fn invalid(r: &Resource, name: &str, causes: &[Cause]) -> Self {
+    pub fn invalid(r: &ResourceType, name: &str, causes: &[StatusCause]) -> Self {
         let list: Vec<String> = causes.iter().map(|c| format!("{}: {}", c.field, c.message)).collect();
         let list = if let [one] = list.as_slice() { one.clone() } else { format!("[{}]", list.join(", ")) };
         let kind = if r.group.is_empty() { r.kind.to_owned() } else { format!("{}.{}", r.kind, r.group) };
@@ -97,7 +97,7 @@ impl ApiError {
     }
 
     /// 422: query parameters that are not valid together.
-    pub fn invalid_options(kind: &str, cause: &Cause) -> Self {
+    pub fn invalid_options(kind: &str, cause: &StatusCause) -> Self {
         let message = format!("{kind}.meta.k8s.io \"\" is invalid: {}: {}", cause.field, cause.message);
         let mut error = Self::new(422, "Invalid", message);
         error.details = Some(Box::new(json!({ "group": "meta.k8s.io", "kind": kind })));
@@ -116,7 +116,7 @@ impl ApiError {
 
     /// The same error, with what it is about and its causes.
     #[must_use]
-    pub fn about(mut self, r: &Resource, name: &str, causes: &[Cause]) -> Self {
+    pub fn about(mut self, r: &ResourceType, name: &str, causes: &[StatusCause]) -> Self {
         let mut details = json!({ "name": name, "kind": r.plural });
         if !r.group.is_empty() {
             details["group"] = json!(r.group);
@@ -127,8 +127,8 @@ impl ApiError {
 
     /// The same error, with these causes.
     #[must_use]
-    pub fn because(mut self, causes: &[Cause]) -> Self {
-        let render = |c: &Cause| {
+    pub fn because(mut self, causes: &[StatusCause]) -> Self {
+        let render = |c: &StatusCause| {
             let mut cause = json!({ "reason": c.reason, "message": c.message });
             if !c.field.is_empty() {
                 cause["field"] = json!(c.field);

@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::Resource;
+use super::ResourceType;
 
 /// One write that changed something.
 #[derive(Clone, Debug)]
-pub struct Change {
+pub struct StoreChange {
     /// The resourceVersion that it made.
     pub revision: u64,
     /// The resource of the object.
-    pub resource: Resource,
+    pub resource: ResourceType,
     /// What happened to the object.
     pub kind: ChangeKind,
     /// The object after the change; for a removal its last state, with the removal's resourceVersion.
@@ -35,8 +35,8 @@ pub enum ChangeKind {
 
 /// The newest changes. Revisions have no gaps, so a revision is an index.
 #[derive(Debug)]
-pub(super) struct Log {
-    changes: VecDeque<Arc<Change>>,
+pub(super) struct ChangeLog {
+    changes: VecDeque<Arc<StoreChange>>,
     revision: u64,
     keep: usize,
 }
@@ -48,7 +48,7 @@ pub(super) struct Compacted {
     pub(super) oldest: u64,
 }
 
-impl Log {
+impl ChangeLog {
     pub(super) fn new(keep: usize) -> Self {
         // "0" means "any version" to clients, so an empty cluster is at 1.
         Self { changes: VecDeque::new(), revision: 1, keep }
@@ -58,7 +58,7 @@ impl Log {
         self.revision
     }
 
-    pub(super) fn push(&mut self, change: Change) {
+    pub(super) fn push(&mut self, change: StoreChange) {
         assert_eq!(change.revision, self.revision + 1, "revisions have no gaps");
         self.revision = change.revision;
         self.changes.push_back(Arc::new(change));
@@ -76,7 +76,7 @@ impl Log {
     }
 
     /// Changes after `revision`, oldest first.
-    pub(super) fn since(&self, revision: u64) -> Result<impl DoubleEndedIterator<Item = &Arc<Change>>, Compacted> {
+    pub(super) fn since(&self, revision: u64) -> Result<impl DoubleEndedIterator<Item = &Arc<StoreChange>>, Compacted> {
         let oldest = self.revision - self.changes.len() as u64;
         let skip = revision.checked_sub(oldest).ok_or(Compacted { oldest })?;
         Ok(self.changes.iter().skip(usize::try_from(skip).unwrap_or(usize::MAX)))
@@ -90,10 +90,10 @@ mod tests {
 
     #[test]
     fn readers_go_on_where_they_were_until_the_log_is_compacted() {
-        let mut log = Log::new(3);
+        let mut log = ChangeLog::new(3);
         for revision in 2..=6 {
             let object = Arc::new(Value::Null);
-            log.push(Change { revision, resource: NODES, kind: ChangeKind::Added, object, previous: None });
+            log.push(StoreChange { revision, resource: NODES, kind: ChangeKind::Added, object, previous: None });
         }
         let read = |from| log.since(from).map(|changes| changes.map(|c| c.revision).collect::<Vec<_>>());
         assert_eq!(read(2), Err(Compacted { oldest: 3 }));

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{Resource, resources};
+use super::{ResourceType, resources};
 
 /// A string at a JSON pointer; empty when there is none.
 pub(crate) fn str_at<'a>(object: &'a Value, at: &str) -> &'a str {
@@ -53,7 +53,7 @@ pub(super) fn spec_differs(old: &Value, new: &Value) -> bool {
 }
 
 /// Adds one to the generation of an object that has one.
-pub(super) fn bump_generation(r: &Resource, object: &mut Value) {
+pub(super) fn bump_generation(r: &ResourceType, object: &mut Value) {
     if r.generation {
         let generation = object["metadata"]["generation"].as_i64().unwrap_or(0) + 1;
         metadata(object).insert("generation".to_owned(), json!(generation));
@@ -81,7 +81,7 @@ fn is_held_namespace(object: &Value) -> bool {
 }
 
 /// Puts the status of a new object in place that a client made: none that it wrote, and of a namespace that it can be used.
-pub(super) fn begin_status(r: &Resource, object: &mut Value, name: &str) {
+pub(super) fn begin_status(r: &ResourceType, object: &mut Value, name: &str) {
     if r.status {
         object.as_object_mut().map(|o| o.remove("status"));
     }

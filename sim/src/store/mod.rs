@@ -9,7 +9,7 @@ mod resource;
 pub mod resources;
 mod termination;
 
-pub use error::{ApiError, Cause};
-pub use log::{Change, ChangeKind};
-pub use objects::{Among, Deleted, Edit, Outcome, Preconditions, Removal, Scope, Store};
-pub use resource::{Cell, Column, Resource};
+pub use error::{ApiError, StatusCause};
+pub use log::{ChangeKind, StoreChange};
+pub use objects::{Deleted, Edit, IndexFilter, Preconditions, Removal, Scope, Store, WriteOutcome};
+pub use resource::{Cell, Column, ResourceType};

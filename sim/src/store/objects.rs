@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::log::{Compacted, Log};
+use super::log::{ChangeLog, Compacted};
 use super::meta::{begin_status, bump_generation, clear_server_owned, keep_server_owned, may_vanish, metadata, spec_differs};
-use super::{ApiError, Change, ChangeKind, Resource, resources};
+use super::{ApiError, ChangeKind, ResourceType, StoreChange, resources};
 use crate::clock::{SimClock, rfc3339};
 use crate::rng::Rng;
 
@@ -18,15 +18,15 @@ const DEFAULT_HISTORY: usize = 10_000;
 /// All objects of the cluster; clones share them.
 #[derive(Clone, Debug)]
 pub struct Store {
-    inner: Arc<Mutex<Inner>>,
+    inner: Arc<Mutex<StoreState>>,
     clock: SimClock,
     newest: Arc<watch::Sender<u64>>,
 }
 
 #[derive(Debug)]
-pub(super) struct Inner {
+pub(super) struct StoreState {
     tables: HashMap<(&'static str, &'static str), BTreeMap<Key, Arc<Value>>>,
-    log: Log,
+    log: ChangeLog,
     rng: Rng,
     /// Pods that have a deletionTimestamp, so that termination needs no search.
     pub(super) terminating: BTreeSet<Key>,
@@ -41,7 +41,7 @@ pub(super) type Key = (String, String);
 
 /// Which objects of a collection are asked for, where an index finds them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Among<'a> {
+pub enum IndexFilter<'a> {
     /// All of a namespace, or of the cluster.
     All(Option<&'a str>),
     /// The one of this name.
@@ -92,7 +92,7 @@ pub enum Scope {
 
 /// What a write did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum WriteOutcome {
     /// The object is new.
     Created,
     /// The object changed.
@@ -123,7 +123,7 @@ impl Deleted {
 
 impl Preconditions {
     /// Refuses when `object` is not the one that the caller had in mind.
-    pub fn check(&self, r: &Resource, name: &str, object: &Value) -> Result<(), ApiError> {
+    pub fn check(&self, r: &ResourceType, name: &str, object: &Value) -> Result<(), ApiError> {
         let meta = &object["metadata"];
         if let Some(uid) = self.uid.as_deref().filter(|uid| meta["uid"] != **uid) {
             let have = meta["uid"].as_str().unwrap_or_default();
@@ -144,10 +144,11 @@ impl Preconditions {
 impl Store {
     /// An empty store; uids and generated names depend on the seed.
     pub fn new(clock: SimClock, seed: u64) -> Self {
-        let log = Log::new(DEFAULT_HISTORY);
+        let log = ChangeLog::new(DEFAULT_HISTORY);
         let newest = Arc::new(watch::Sender::new(log.revision()));
         let rng = Rng::new(seed).fork("store");
-        let inner = Inner { tables: HashMap::new(), log, rng, terminating: BTreeSet::new(), pods_on: HashMap::new(), read: 0 };
+        let inner =
+            StoreState { tables: HashMap::new(), log, rng, terminating: BTreeSet::new(), pods_on: HashMap::new(), read: 0 };
         Self { inner: Arc::new(Mutex::new(inner)), clock, newest }
     }
 
@@ -157,29 +158,29 @@ impl Store {
     }
 
     /// The object of this name.
-    pub fn get(&self, r: &Resource, ns: Option<&str>, name: &str) -> Option<Arc<Value>> {
+    pub fn get(&self, r: &ResourceType, ns: Option<&str>, name: &str) -> Option<Arc<Value>> {
         let mut inner = self.lock();
         inner.read += 1;
         inner.object(r, &key(ns, name)).cloned()
     }
 
     /// All objects of a resource, by namespace and name.
-    pub fn list(&self, r: &Resource) -> Vec<Arc<Value>> {
-        self.among(r, Among::All(None)).1
+    pub fn list(&self, r: &ResourceType) -> Vec<Arc<Value>> {
+        self.among(r, IndexFilter::All(None)).1
     }
 
     /// All objects of a resource in a namespace, by name.
-    pub fn list_in(&self, r: &Resource, ns: &str) -> Vec<Arc<Value>> {
-        self.among(r, Among::All(Some(ns))).1
+    pub fn list_in(&self, r: &ResourceType, ns: &str) -> Vec<Arc<Value>> {
+        self.among(r, IndexFilter::All(Some(ns))).1
     }
 
     /// Some objects of a resource as they are now, by namespace and name, and the newest resourceVersion.
-    pub fn among(&self, r: &Resource, which: Among<'_>) -> (u64, Vec<Arc<Value>>) {
+    pub fn among(&self, r: &ResourceType, which: IndexFilter<'_>) -> (u64, Vec<Arc<Value>>) {
         let mut inner = self.lock();
         let found: Vec<Arc<Value>> = match which {
-            Among::All(ns) => inner.in_namespace(r, ns).cloned().collect(),
-            Among::Named(ns, name) => inner.object(r, &key(ns, name)).cloned().into_iter().collect(),
-            Among::OnNode(ns, node) => {
+            IndexFilter::All(ns) => inner.in_namespace(r, ns).cloned().collect(),
+            IndexFilter::Named(ns, name) => inner.object(r, &key(ns, name)).cloned().into_iter().collect(),
+            IndexFilter::OnNode(ns, node) => {
                 let keys = inner.pods_on.get(node).into_iter().flatten().filter(|key| ns.is_none_or(|ns| key.0 == ns));
                 keys.filter_map(|key| inner.object(r, key)).cloned().collect()
             }
@@ -194,19 +195,23 @@ impl Store {
     }
 
     /// Stores a new object as a controller writes it, status included; fills in what the server owns.
-    pub fn create(&self, r: &Resource, obj: Value) -> Result<Arc<Value>, ApiError> {
+    pub fn create(&self, r: &ResourceType, obj: Value) -> Result<Arc<Value>, ApiError> {
         self.create_with(r, obj, Edit { scope: Scope::Whole, dry_run: false })
     }
 
     /// Stores a new object.
-    pub fn create_with(&self, r: &Resource, mut obj: Value, how: Edit) -> Result<Arc<Value>, ApiError> {
+    pub fn create_with(&self, r: &ResourceType, mut obj: Value, how: Edit) -> Result<Arc<Value>, ApiError> {
         let mut inner = self.lock();
         let meta = metadata(&mut obj);
         let name = match (meta.get("name").and_then(Value::as_str), meta.get("generateName").and_then(Value::as_str)) {
             (Some(name), _) if !name.is_empty() => name.to_owned(),
             (_, Some(prefix)) if !prefix.is_empty() => format!("{prefix}{}", inner.rng.suffix()),
             _ => {
-                return Err(ApiError::invalid(r, "", &[super::Cause::new("FieldValueRequired", "metadata.name", NAME_REQUIRED)]));
+                return Err(ApiError::invalid(
+                    r,
+                    "",
+                    &[super::StatusCause::new("FieldValueRequired", "metadata.name", NAME_REQUIRED)],
+                ));
             }
         };
         meta.insert("name".to_owned(), json!(name));
@@ -220,7 +225,7 @@ impl Store {
     }
 
     /// Stores an object as another server had it: its uid, age and generation stay, and only the resourceVersion is new.
-    pub fn restore(&self, r: &Resource, mut object: Value) -> Arc<Value> {
+    pub fn restore(&self, r: &ResourceType, mut object: Value) -> Arc<Value> {
         let observed = object["status"]["observedGeneration"].clone();
         let meta = metadata(&mut object);
         meta.entry("creationTimestamp").or_insert_with(|| json!(rfc3339(self.clock.now())));
@@ -242,7 +247,13 @@ impl Store {
     }
 
     /// Changes an object as a controller does, status included. Changing nothing makes no new resourceVersion.
-    pub fn modify(&self, r: &Resource, ns: Option<&str>, name: &str, f: impl FnOnce(&mut Value)) -> Result<Arc<Value>, ApiError> {
+    pub fn modify(
+        &self,
+        r: &ResourceType,
+        ns: Option<&str>,
+        name: &str,
+        f: impl FnOnce(&mut Value),
+    ) -> Result<Arc<Value>, ApiError> {
         let how = Edit { scope: Scope::Whole, dry_run: false };
         let edited = self.edit(r, ns, name, how, |current| {
             let mut object = current.cloned().ok_or_else(|| ApiError::not_found(r, name))?;
@@ -256,12 +267,12 @@ impl Store {
     /// so it can't ask the store.
     pub fn edit(
         &self,
-        r: &Resource,
+        r: &ResourceType,
         ns: Option<&str>,
         name: &str,
         how: Edit,
         f: impl FnOnce(Option<&Value>) -> Result<Value, ApiError>,
-    ) -> Result<(Arc<Value>, Outcome), ApiError> {
+    ) -> Result<(Arc<Value>, WriteOutcome), ApiError> {
         let mut inner = self.lock();
         let key = key(ns, name);
         let Some(old) = inner.object(r, &key).cloned() else {
@@ -279,13 +290,13 @@ impl Store {
             bump_generation(r, &mut new);
         }
         if new == *old {
-            return Ok((old, Outcome::Unchanged));
+            return Ok((old, WriteOutcome::Unchanged));
         }
         Ok(self.put(&mut inner, r, key, new, how))
     }
 
     /// Deletes an object, or marks it when finalizers or a pod's grace period hold it.
-    pub fn delete(&self, r: &Resource, ns: Option<&str>, name: &str, pre: &Preconditions) -> Result<Deleted, ApiError> {
+    pub fn delete(&self, r: &ResourceType, ns: Option<&str>, name: &str, pre: &Preconditions) -> Result<Deleted, ApiError> {
         self.delete_with(r, ns, name, &Removal { preconditions: pre.clone(), ..Removal::default() })
     }
 
@@ -310,7 +321,7 @@ impl Store {
     }
 
     /// Changes of all resources after a resourceVersion, oldest first, at most `limit`.
-    pub fn changes_since(&self, revision: u64, limit: usize) -> Result<Vec<Arc<Change>>, ApiError> {
+    pub fn changes_since(&self, revision: u64, limit: usize) -> Result<Vec<Arc<StoreChange>>, ApiError> {
         let inner = self.lock();
         let newest = inner.log.revision();
         let changes = inner.log.since(revision).map_err(|Compacted { oldest }| {
@@ -320,8 +331,8 @@ impl Store {
     }
 
     /// Objects of a resource as they were at a resourceVersion (now, when `at` is none), and that resourceVersion.
-    pub fn snapshot(&self, r: &Resource, ns: Option<&str>, at: Option<u64>) -> Result<(u64, Vec<Arc<Value>>), ApiError> {
-        let Some(at) = at.filter(|at| *at < self.revision()) else { return Ok(self.among(r, Among::All(ns))) };
+    pub fn snapshot(&self, r: &ResourceType, ns: Option<&str>, at: Option<u64>) -> Result<(u64, Vec<Arc<Value>>), ApiError> {
+        let Some(at) = at.filter(|at| *at < self.revision()) else { return Ok(self.among(r, IndexFilter::All(ns))) };
         let inner = self.lock();
         let later = inner.log.since(at).map_err(|_| ApiError::expired(PROVIDED_CONTINUE_EXPIRED))?;
         let mut then: BTreeMap<Key, Arc<Value>> = inner.in_namespace(r, ns).map(|o| (key_of(o), o.clone())).collect();
@@ -334,11 +345,11 @@ impl Store {
         Ok((at, then.into_values().collect()))
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, Inner> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, StoreState> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn admit_new(&self, inner: &mut Inner, r: &Resource, key: &Key, mut object: Value, how: Edit) -> Value {
+    fn admit_new(&self, inner: &mut StoreState, r: &ResourceType, key: &Key, mut object: Value, how: Edit) -> Value {
         clear_server_owned(&mut object);
         if how.scope == Scope::Main {
             begin_status(r, &mut object, &key.1);
@@ -359,13 +370,20 @@ impl Store {
     }
 
     /// Stores the object and tells everybody; unless it is a dry run.
-    pub(super) fn put(&self, inner: &mut Inner, r: &Resource, key: Key, mut object: Value, how: Edit) -> (Arc<Value>, Outcome) {
+    pub(super) fn put(
+        &self,
+        inner: &mut StoreState,
+        r: &ResourceType,
+        key: Key,
+        mut object: Value,
+        how: Edit,
+    ) -> (Arc<Value>, WriteOutcome) {
         let previous = inner.object(r, &key).cloned();
         let removed = previous.is_some() && may_vanish(&object);
         let (kind, outcome) = match (&previous, removed) {
-            (_, true) => (ChangeKind::Deleted, Outcome::Removed),
-            (Some(_), false) => (ChangeKind::Modified, Outcome::Changed),
-            (None, false) => (ChangeKind::Added, Outcome::Created),
+            (_, true) => (ChangeKind::Deleted, WriteOutcome::Removed),
+            (Some(_), false) => (ChangeKind::Modified, WriteOutcome::Changed),
+            (None, false) => (ChangeKind::Added, WriteOutcome::Created),
         };
         if how.dry_run {
             return (Arc::new(object), outcome);
@@ -382,7 +400,7 @@ impl Store {
         } else {
             table.insert(key, object.clone());
         }
-        inner.log.push(Change { revision, resource: *r, kind, object: object.clone(), previous });
+        inner.log.push(StoreChange { revision, resource: *r, kind, object: object.clone(), previous });
         self.newest.send_replace(revision);
         (object, outcome)
     }
@@ -392,16 +410,16 @@ const NAME_REQUIRED: &str = "Required value: name or generateName is required";
 const PROVIDED_CONTINUE_EXPIRED: &str = "The provided continue parameter is too old to display a consistent list result. \
     You can start a new list without the continue parameter.";
 
-impl Inner {
-    fn table(&self, r: &Resource) -> Option<&BTreeMap<Key, Arc<Value>>> {
+impl StoreState {
+    fn table(&self, r: &ResourceType) -> Option<&BTreeMap<Key, Arc<Value>>> {
         self.tables.get(&(r.group, r.plural))
     }
 
-    pub(super) fn object(&self, r: &Resource, key: &Key) -> Option<&Arc<Value>> {
+    pub(super) fn object(&self, r: &ResourceType, key: &Key) -> Option<&Arc<Value>> {
         self.table(r)?.get(key)
     }
 
-    fn in_namespace(&self, r: &Resource, ns: Option<&str>) -> impl Iterator<Item = &Arc<Value>> {
+    fn in_namespace(&self, r: &ResourceType, ns: Option<&str>) -> impl Iterator<Item = &Arc<Value>> {
         let start = key(ns, "");
         self.table(r)
             .into_iter()
@@ -435,7 +453,7 @@ fn key_of(object: &Value) -> Key {
     key(meta["namespace"].as_str(), meta["name"].as_str().unwrap_or_default())
 }
 
-fn refuse_strangers(r: &Resource, name: &str, old: &Value, new: &Value) -> Result<(), ApiError> {
+fn refuse_strangers(r: &ResourceType, name: &str, old: &Value, new: &Value) -> Result<(), ApiError> {
     let (old, new) = (&old["metadata"], &new["metadata"]);
     if new["uid"].is_string() && new["uid"] != old["uid"] {
         let (want, have) = (new["uid"].as_str().unwrap_or_default(), old["uid"].as_str().unwrap_or_default());
@@ -453,7 +471,7 @@ fn refuse_strangers(r: &Resource, name: &str, old: &Value, new: &Value) -> Resul
     Ok(())
 }
 
-fn keep_other_part(r: &Resource, scope: Scope, old: &Value, new: &mut Value) {
+fn keep_other_part(r: &ResourceType, scope: Scope, old: &Value, new: &mut Value) {
     match scope {
         Scope::Main if r.status => copy_key(old, new, "status"),
         Scope::Status => {

@@ -5,7 +5,7 @@ use serde_json::Value;
 /// One served resource (group, version and plural name its path).
 #[derive(Clone, Copy, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "discovery states each of them on its own")]
-pub struct Resource {
+pub struct ResourceType {
     /// API group; empty for the core group.
     pub group: &'static str,
     /// API version within the group.
@@ -56,7 +56,7 @@ pub enum Cell {
     Computed(fn(&Value) -> Value),
 }
 
-impl Resource {
+impl ResourceType {
     /// `plural.group`, or just the plural in the core group.
     pub fn qualified(&self) -> String {
         if self.group.is_empty() { self.plural.to_owned() } else { format!("{}.{}", self.plural, self.group) }
@@ -73,10 +73,10 @@ impl Resource {
     }
 }
 
-impl PartialEq for Resource {
+impl PartialEq for ResourceType {
     fn eq(&self, other: &Self) -> bool {
         self.same(other)
     }
 }
 
-impl Eq for Resource {}
+impl Eq for ResourceType {}

@@ -1,9 +1,9 @@
 //! The served resources.
 
-use super::{Column, Resource, columns};
+use super::{Column, ResourceType, columns};
 
 /// Every served resource.
-pub const ALL: &[&Resource] = &[
+pub const ALL: &[&ResourceType] = &[
     &NODES,
     &PODS,
     &NAMESPACES,
@@ -69,79 +69,81 @@ pub const ALL: &[&Resource] = &[
 ];
 
 /// Finds a served resource by its path.
-pub fn find(group: &str, version: &str, plural: &str) -> Option<&'static Resource> {
+pub fn find(group: &str, version: &str, plural: &str) -> Option<&'static ResourceType> {
     ALL.iter().find(|r| r.plural == plural && r.group == group && r.version == version).copied()
 }
 
 /// `nodes` of core `v1`.
-pub const NODES: Resource = builtin("", "v1", ["nodes", "node", "Node"], &["no"]).with_status().shown_as(columns::NODES);
+pub const NODES: ResourceType = builtin("", "v1", ["nodes", "node", "Node"], &["no"]).with_status().shown_as(columns::NODES);
 /// `pods` of core `v1`.
-pub const PODS: Resource = builtin("", "v1", ["pods", "pod", "Pod"], &["po"]).namespaced().with_status().shown_as(columns::PODS);
+pub const PODS: ResourceType =
+    builtin("", "v1", ["pods", "pod", "Pod"], &["po"]).namespaced().with_status().shown_as(columns::PODS);
 /// `namespaces` of core `v1`.
-pub const NAMESPACES: Resource =
+pub const NAMESPACES: ResourceType =
     builtin("", "v1", ["namespaces", "namespace", "Namespace"], &["ns"]).with_status().shown_as(columns::NAMESPACES);
 /// `configmaps` of core `v1`.
-pub const CONFIGMAPS: Resource =
+pub const CONFIGMAPS: ResourceType =
     builtin("", "v1", ["configmaps", "configmap", "ConfigMap"], &["cm"]).namespaced().shown_as(columns::CONFIGMAPS);
 /// `secrets` of core `v1`.
-pub const SECRETS: Resource = builtin("", "v1", ["secrets", "secret", "Secret"], &[]).namespaced().shown_as(columns::SECRETS);
+pub const SECRETS: ResourceType = builtin("", "v1", ["secrets", "secret", "Secret"], &[]).namespaced().shown_as(columns::SECRETS);
 /// `services` of core `v1`.
-pub const SERVICES: Resource =
+pub const SERVICES: ResourceType =
     builtin("", "v1", ["services", "service", "Service"], &["svc"]).namespaced().with_status().shown_as(columns::SERVICES);
 /// `serviceaccounts` of core `v1`.
-pub const SERVICEACCOUNTS: Resource =
+pub const SERVICEACCOUNTS: ResourceType =
     builtin("", "v1", ["serviceaccounts", "serviceaccount", "ServiceAccount"], &["sa"]).namespaced();
 /// `persistentvolumes` of core `v1`.
-pub const PERSISTENTVOLUMES: Resource = builtin("", "v1", ["persistentvolumes", "persistentvolume", "PersistentVolume"], &["pv"])
-    .with_status()
-    .shown_as(columns::PERSISTENTVOLUMES);
+pub const PERSISTENTVOLUMES: ResourceType =
+    builtin("", "v1", ["persistentvolumes", "persistentvolume", "PersistentVolume"], &["pv"])
+        .with_status()
+        .shown_as(columns::PERSISTENTVOLUMES);
 /// `persistentvolumeclaims` of core `v1`.
-pub const PERSISTENTVOLUMECLAIMS: Resource =
+pub const PERSISTENTVOLUMECLAIMS: ResourceType =
     builtin("", "v1", ["persistentvolumeclaims", "persistentvolumeclaim", "PersistentVolumeClaim"], &["pvc"])
         .namespaced()
         .with_status()
         .shown_as(columns::PERSISTENTVOLUMECLAIMS);
 /// `events` of core `v1`.
-pub const EVENTS: Resource = builtin("", "v1", ["events", "event", "Event"], &["ev"]).namespaced().shown_as(columns::EVENTS);
+pub const EVENTS: ResourceType = builtin("", "v1", ["events", "event", "Event"], &["ev"]).namespaced().shown_as(columns::EVENTS);
 /// `deployments` of `apps/v1`.
-pub const DEPLOYMENTS: Resource = builtin("apps", "v1", ["deployments", "deployment", "Deployment"], &["deploy"])
+pub const DEPLOYMENTS: ResourceType = builtin("apps", "v1", ["deployments", "deployment", "Deployment"], &["deploy"])
     .namespaced()
     .with_status()
     .scalable()
     .counting()
     .shown_as(columns::DEPLOYMENTS);
 /// `replicasets` of `apps/v1`.
-pub const REPLICASETS: Resource = builtin("apps", "v1", ["replicasets", "replicaset", "ReplicaSet"], &["rs"])
+pub const REPLICASETS: ResourceType = builtin("apps", "v1", ["replicasets", "replicaset", "ReplicaSet"], &["rs"])
     .namespaced()
     .with_status()
     .scalable()
     .counting()
     .shown_as(columns::REPLICASETS);
 /// `daemonsets` of `apps/v1`.
-pub const DAEMONSETS: Resource = builtin("apps", "v1", ["daemonsets", "daemonset", "DaemonSet"], &["ds"])
+pub const DAEMONSETS: ResourceType = builtin("apps", "v1", ["daemonsets", "daemonset", "DaemonSet"], &["ds"])
     .namespaced()
     .with_status()
     .counting()
     .shown_as(columns::DAEMONSETS);
 /// `statefulsets` of `apps/v1`.
-pub const STATEFULSETS: Resource = builtin("apps", "v1", ["statefulsets", "statefulset", "StatefulSet"], &["sts"])
+pub const STATEFULSETS: ResourceType = builtin("apps", "v1", ["statefulsets", "statefulset", "StatefulSet"], &["sts"])
     .namespaced()
     .with_status()
     .scalable()
     .counting()
     .shown_as(columns::STATEFULSETS);
 /// `poddisruptionbudgets` of `policy/v1`.
-pub const PDBS: Resource =
+pub const PDBS: ResourceType =
     builtin("policy", "v1", ["poddisruptionbudgets", "poddisruptionbudget", "PodDisruptionBudget"], &["pdb"])
         .namespaced()
         .with_status()
         .counting()
         .shown_as(columns::PDBS);
 /// `leases` of `coordination.k8s.io/v1`.
-pub const LEASES: Resource =
+pub const LEASES: ResourceType =
     builtin("coordination.k8s.io", "v1", ["leases", "lease", "Lease"], &[]).namespaced().shown_as(columns::LEASES);
 /// `certificatesigningrequests` of `certificates.k8s.io/v1`.
-pub const CERTIFICATESIGNINGREQUESTS: Resource = builtin(
+pub const CERTIFICATESIGNINGREQUESTS: ResourceType = builtin(
     "certificates.k8s.io",
     "v1",
     ["certificatesigningrequests", "certificatesigningrequest", "CertificateSigningRequest"],
@@ -150,12 +152,12 @@ pub const CERTIFICATESIGNINGREQUESTS: Resource = builtin(
 .with_status()
 .shown_as(columns::CERTIFICATESIGNINGREQUESTS);
 /// `networkpolicies` of `networking.k8s.io/v1`.
-pub const NETWORKPOLICIES: Resource =
+pub const NETWORKPOLICIES: ResourceType =
     builtin("networking.k8s.io", "v1", ["networkpolicies", "networkpolicy", "NetworkPolicy"], &["netpol"])
         .namespaced()
         .counting();
 /// `customresourcedefinitions` of `apiextensions.k8s.io/v1`.
-pub const CRDS: Resource = builtin(
+pub const CRDS: ResourceType = builtin(
     "apiextensions.k8s.io",
     "v1",
     ["customresourcedefinitions", "customresourcedefinition", "CustomResourceDefinition"],
@@ -164,96 +166,96 @@ pub const CRDS: Resource = builtin(
 .with_status()
 .counting();
 /// `apirequestcounts` of `apiserver.openshift.io/v1`.
-pub const APIREQUESTCOUNTS: Resource =
+pub const APIREQUESTCOUNTS: ResourceType =
     custom("apiserver.openshift.io", "v1", ["apirequestcounts", "apirequestcount", "APIRequestCount"], &[])
         .with_status()
         .shown_as(columns::APIREQUESTCOUNTS);
 /// `clusterversions` of `config.openshift.io/v1`.
-pub const CLUSTERVERSIONS: Resource =
+pub const CLUSTERVERSIONS: ResourceType =
     custom("config.openshift.io", "v1", ["clusterversions", "clusterversion", "ClusterVersion"], &[])
         .with_status()
         .shown_as(columns::CLUSTERVERSIONS);
 /// `clusteroperators` of `config.openshift.io/v1`.
-pub const CLUSTEROPERATORS: Resource =
+pub const CLUSTEROPERATORS: ResourceType =
     custom("config.openshift.io", "v1", ["clusteroperators", "clusteroperator", "ClusterOperator"], &["co"])
         .with_status()
         .shown_as(columns::CLUSTEROPERATORS);
 /// `infrastructures` of `config.openshift.io/v1`.
-pub const INFRASTRUCTURES: Resource =
+pub const INFRASTRUCTURES: ResourceType =
     custom("config.openshift.io", "v1", ["infrastructures", "infrastructure", "Infrastructure"], &[]).with_status();
 /// `networks` of `config.openshift.io/v1`.
-pub const NETWORKS_CONFIG: Resource = custom("config.openshift.io", "v1", ["networks", "network", "Network"], &[]);
+pub const NETWORKS_CONFIG: ResourceType = custom("config.openshift.io", "v1", ["networks", "network", "Network"], &[]);
 /// `authentications` of `config.openshift.io/v1`.
-pub const AUTHENTICATIONS: Resource =
+pub const AUTHENTICATIONS: ResourceType =
     custom("config.openshift.io", "v1", ["authentications", "authentication", "Authentication"], &[]).with_status();
 /// `nodes` of `config.openshift.io/v1`.
-pub const NODES_CONFIG: Resource = custom("config.openshift.io", "v1", ["nodes", "node", "Node"], &[]).with_status();
+pub const NODES_CONFIG: ResourceType = custom("config.openshift.io", "v1", ["nodes", "node", "Node"], &[]).with_status();
 /// `imagedigestmirrorsets` of `config.openshift.io/v1`.
-pub const IMAGEDIGESTMIRRORSETS: Resource =
+pub const IMAGEDIGESTMIRRORSETS: ResourceType =
     custom("config.openshift.io", "v1", ["imagedigestmirrorsets", "imagedigestmirrorset", "ImageDigestMirrorSet"], &["idms"])
         .with_status();
 /// `proxies` of `config.openshift.io/v1`.
-pub const PROXIES: Resource = custom("config.openshift.io", "v1", ["proxies", "proxy", "Proxy"], &[]).with_status();
+pub const PROXIES: ResourceType = custom("config.openshift.io", "v1", ["proxies", "proxy", "Proxy"], &[]).with_status();
 /// `networks` of `operator.openshift.io/v1`.
-pub const NETWORKS_OPERATOR: Resource = custom("operator.openshift.io", "v1", ["networks", "network", "Network"], &[]);
+pub const NETWORKS_OPERATOR: ResourceType = custom("operator.openshift.io", "v1", ["networks", "network", "Network"], &[]);
 /// `cloudcredentials` of `operator.openshift.io/v1`.
-pub const CLOUDCREDENTIALS: Resource =
+pub const CLOUDCREDENTIALS: ResourceType =
     custom("operator.openshift.io", "v1", ["cloudcredentials", "cloudcredential", "CloudCredential"], &[]).with_status();
 /// `credentialsrequests` of `cloudcredential.openshift.io/v1`.
-pub const CREDENTIALSREQUESTS: Resource =
+pub const CREDENTIALSREQUESTS: ResourceType =
     custom("cloudcredential.openshift.io", "v1", ["credentialsrequests", "credentialsrequest", "CredentialsRequest"], &[])
         .namespaced()
         .with_status();
 /// `imagecontentsourcepolicies` of `operator.openshift.io/v1alpha1`.
-pub const IMAGECONTENTSOURCEPOLICIES: Resource = custom(
+pub const IMAGECONTENTSOURCEPOLICIES: ResourceType = custom(
     "operator.openshift.io",
     "v1alpha1",
     ["imagecontentsourcepolicies", "imagecontentsourcepolicy", "ImageContentSourcePolicy"],
     &["icsp"],
 );
 /// `etcds` of `operator.openshift.io/v1`.
-pub const ETCDS: Resource = custom("operator.openshift.io", "v1", ["etcds", "etcd", "Etcd"], &[]).with_status();
+pub const ETCDS: ResourceType = custom("operator.openshift.io", "v1", ["etcds", "etcd", "Etcd"], &[]).with_status();
 /// `kubeapiservers` of `operator.openshift.io/v1`.
-pub const KUBEAPISERVERS: Resource =
+pub const KUBEAPISERVERS: ResourceType =
     custom("operator.openshift.io", "v1", ["kubeapiservers", "kubeapiserver", "KubeAPIServer"], &[]).with_status();
 /// `machineconfigpools` of `machineconfiguration.openshift.io/v1`.
-pub const MACHINECONFIGPOOLS: Resource =
+pub const MACHINECONFIGPOOLS: ResourceType =
     custom("machineconfiguration.openshift.io", "v1", ["machineconfigpools", "machineconfigpool", "MachineConfigPool"], &["mcp"])
         .with_status()
         .shown_as(columns::MACHINECONFIGPOOLS);
 /// `machineconfigs` of `machineconfiguration.openshift.io/v1`.
-pub const MACHINECONFIGS: Resource =
+pub const MACHINECONFIGS: ResourceType =
     custom("machineconfiguration.openshift.io", "v1", ["machineconfigs", "machineconfig", "MachineConfig"], &["mc"])
         .shown_as(columns::MACHINECONFIGS);
 /// `machineconfignodes` of `machineconfiguration.openshift.io/v1`.
-pub const MACHINECONFIGNODES: Resource =
+pub const MACHINECONFIGNODES: ResourceType =
     custom("machineconfiguration.openshift.io", "v1", ["machineconfignodes", "machineconfignode", "MachineConfigNode"], &[])
         .with_status()
         .shown_as(columns::MACHINECONFIGNODES);
 /// `controllerconfigs` of `machineconfiguration.openshift.io/v1`.
-pub const CONTROLLERCONFIGS: Resource =
+pub const CONTROLLERCONFIGS: ResourceType =
     custom("machineconfiguration.openshift.io", "v1", ["controllerconfigs", "controllerconfig", "ControllerConfig"], &[])
         .with_status();
 /// `machineosconfigs` of `machineconfiguration.openshift.io/v1`.
-pub const MACHINEOSCONFIGS: Resource =
+pub const MACHINEOSCONFIGS: ResourceType =
     custom("machineconfiguration.openshift.io", "v1", ["machineosconfigs", "machineosconfig", "MachineOSConfig"], &[])
         .with_status();
 /// `machineosbuilds` of `machineconfiguration.openshift.io/v1`.
-pub const MACHINEOSBUILDS: Resource =
+pub const MACHINEOSBUILDS: ResourceType =
     custom("machineconfiguration.openshift.io", "v1", ["machineosbuilds", "machineosbuild", "MachineOSBuild"], &[]).with_status();
 /// `machines` of `machine.openshift.io/v1beta1`.
-pub const MACHINES: Resource = custom("machine.openshift.io", "v1beta1", ["machines", "machine", "Machine"], &[])
+pub const MACHINES: ResourceType = custom("machine.openshift.io", "v1beta1", ["machines", "machine", "Machine"], &[])
     .namespaced()
     .with_status()
     .shown_as(columns::MACHINES);
 /// `machinesets` of `machine.openshift.io/v1beta1`.
-pub const MACHINESETS: Resource = custom("machine.openshift.io", "v1beta1", ["machinesets", "machineset", "MachineSet"], &[])
+pub const MACHINESETS: ResourceType = custom("machine.openshift.io", "v1beta1", ["machinesets", "machineset", "MachineSet"], &[])
     .namespaced()
     .with_status()
     .scalable()
     .shown_as(columns::MACHINESETS);
 /// `machinehealthchecks` of `machine.openshift.io/v1beta1`.
-pub const MACHINEHEALTHCHECKS: Resource = custom(
+pub const MACHINEHEALTHCHECKS: ResourceType = custom(
     "machine.openshift.io",
     "v1beta1",
     ["machinehealthchecks", "machinehealthcheck", "MachineHealthCheck"],
@@ -263,12 +265,12 @@ pub const MACHINEHEALTHCHECKS: Resource = custom(
 .with_status()
 .shown_as(columns::MACHINEHEALTHCHECKS);
 /// `nodehealthchecks` of `remediation.medik8s.io/v1alpha1`.
-pub const NODEHEALTHCHECKS: Resource =
+pub const NODEHEALTHCHECKS: ResourceType =
     custom("remediation.medik8s.io", "v1alpha1", ["nodehealthchecks", "nodehealthcheck", "NodeHealthCheck"], &["nhc"])
         .with_status()
         .shown_as(columns::NODEHEALTHCHECKS);
 /// `clusterserviceversions` of `operators.coreos.com/v1alpha1`.
-pub const CLUSTERSERVICEVERSIONS: Resource = custom(
+pub const CLUSTERSERVICEVERSIONS: ResourceType = custom(
     "operators.coreos.com",
     "v1alpha1",
     ["clusterserviceversions", "clusterserviceversion", "ClusterServiceVersion"],
@@ -278,12 +280,12 @@ pub const CLUSTERSERVICEVERSIONS: Resource = custom(
 .with_status()
 .shown_as(columns::CLUSTERSERVICEVERSIONS);
 /// `subscriptions` of `operators.coreos.com/v1alpha1`.
-pub const SUBSCRIPTIONS: Resource =
+pub const SUBSCRIPTIONS: ResourceType =
     custom("operators.coreos.com", "v1alpha1", ["subscriptions", "subscription", "Subscription"], &["sub", "subs"])
         .namespaced()
         .with_status();
 /// `virtualmachineinstances` of `kubevirt.io/v1`.
-pub const VIRTUALMACHINEINSTANCES: Resource = custom(
+pub const VIRTUALMACHINEINSTANCES: ResourceType = custom(
     "kubevirt.io",
     "v1",
     ["virtualmachineinstances", "virtualmachineinstance", "VirtualMachineInstance"],
@@ -292,7 +294,7 @@ pub const VIRTUALMACHINEINSTANCES: Resource = custom(
 .namespaced()
 .with_status();
 /// `virtualmachineinstancemigrations` of `kubevirt.io/v1`.
-pub const VIRTUALMACHINEINSTANCEMIGRATIONS: Resource = custom(
+pub const VIRTUALMACHINEINSTANCEMIGRATIONS: ResourceType = custom(
     "kubevirt.io",
     "v1",
     ["virtualmachineinstancemigrations", "virtualmachineinstancemigration", "VirtualMachineInstanceMigration"],
@@ -301,37 +303,38 @@ pub const VIRTUALMACHINEINSTANCEMIGRATIONS: Resource = custom(
 .namespaced()
 .with_status();
 /// `clusters` of `postgresql.cnpg.io/v1`.
-pub const POSTGRESQLCLUSTERS: Resource =
+pub const POSTGRESQLCLUSTERS: ResourceType =
     custom("postgresql.cnpg.io", "v1", ["clusters", "cluster", "Cluster"], &[]).namespaced().with_status();
 /// `baremetalhosts` of `metal3.io/v1alpha1`.
-pub const BAREMETALHOSTS: Resource =
+pub const BAREMETALHOSTS: ResourceType =
     custom("metal3.io", "v1alpha1", ["baremetalhosts", "baremetalhost", "BareMetalHost"], &["bmh", "bmhost"])
         .namespaced()
         .with_status();
 /// `cephclusters` of `ceph.rook.io/v1`.
-pub const CEPHCLUSTERS: Resource =
+pub const CEPHCLUSTERS: ResourceType =
     custom("ceph.rook.io", "v1", ["cephclusters", "cephcluster", "CephCluster"], &["ceph"]).namespaced().with_status();
 /// `nodenetworkstates` of `nmstate.io/v1beta1`.
-pub const NODENETWORKSTATES: Resource =
+pub const NODENETWORKSTATES: ResourceType =
     custom("nmstate.io", "v1beta1", ["nodenetworkstates", "nodenetworkstate", "NodeNetworkState"], &["nns"]).with_status();
 /// `netnamespaces` of `network.openshift.io/v1`.
-pub const NETNAMESPACES: Resource = custom("network.openshift.io", "v1", ["netnamespaces", "netnamespace", "NetNamespace"], &[]);
+pub const NETNAMESPACES: ResourceType =
+    custom("network.openshift.io", "v1", ["netnamespaces", "netnamespace", "NetNamespace"], &[]);
 /// `hostsubnets` of `network.openshift.io/v1`.
-pub const HOSTSUBNETS: Resource = custom("network.openshift.io", "v1", ["hostsubnets", "hostsubnet", "HostSubnet"], &[]);
+pub const HOSTSUBNETS: ResourceType = custom("network.openshift.io", "v1", ["hostsubnets", "hostsubnet", "HostSubnet"], &[]);
 /// `egressnetworkpolicies` of `network.openshift.io/v1`.
-pub const EGRESSNETWORKPOLICIES: Resource =
+pub const EGRESSNETWORKPOLICIES: ResourceType =
     custom("network.openshift.io", "v1", ["egressnetworkpolicies", "egressnetworkpolicy", "EgressNetworkPolicy"], &[])
         .namespaced();
 /// `egressips` of `k8s.ovn.org/v1`.
-pub const EGRESSIPS: Resource = custom("k8s.ovn.org", "v1", ["egressips", "egressip", "EgressIP"], &["eip"]);
+pub const EGRESSIPS: ResourceType = custom("k8s.ovn.org", "v1", ["egressips", "egressip", "EgressIP"], &["eip"]);
 /// `egressfirewalls` of `k8s.ovn.org/v1`.
-pub const EGRESSFIREWALLS: Resource =
+pub const EGRESSFIREWALLS: ResourceType =
     custom("k8s.ovn.org", "v1", ["egressfirewalls", "egressfirewall", "EgressFirewall"], &[]).namespaced();
 /// `kuryrnetworks` of `openstack.org/v1`.
-pub const KURYRNETWORKS: Resource =
+pub const KURYRNETWORKS: ResourceType =
     custom("openstack.org", "v1", ["kuryrnetworks", "kuryrnetwork", "KuryrNetwork"], &[]).namespaced().with_status();
 /// `nodenetworkconfigurationpolicies` of `nmstate.io/v1`.
-pub const NODENETWORKCONFIGURATIONPOLICIES: Resource = custom(
+pub const NODENETWORKCONFIGURATIONPOLICIES: ResourceType = custom(
     "nmstate.io",
     "v1",
     ["nodenetworkconfigurationpolicies", "nodenetworkconfigurationpolicy", "NodeNetworkConfigurationPolicy"],
@@ -339,15 +342,15 @@ pub const NODENETWORKCONFIGURATIONPOLICIES: Resource = custom(
 )
 .with_status();
 /// `kuryrports` of `openstack.org/v1`.
-pub const KURYRPORTS: Resource =
+pub const KURYRPORTS: ResourceType =
     custom("openstack.org", "v1", ["kuryrports", "kuryrport", "KuryrPort"], &["kp"]).namespaced().with_status();
 /// `kuryrloadbalancers` of `openstack.org/v1`.
-pub const KURYRLOADBALANCERS: Resource =
+pub const KURYRLOADBALANCERS: ResourceType =
     custom("openstack.org", "v1", ["kuryrloadbalancers", "kuryrloadbalancer", "KuryrLoadBalancer"], &["klb"])
         .namespaced()
         .with_status();
 /// `kuryrnetworkpolicies` of `openstack.org/v1`.
-pub const KURYRNETWORKPOLICIES: Resource =
+pub const KURYRNETWORKPOLICIES: ResourceType =
     custom("openstack.org", "v1", ["kuryrnetworkpolicies", "kuryrnetworkpolicy", "KuryrNetworkPolicy"], &["knp"])
         .namespaced()
         .with_status();
@@ -357,9 +360,9 @@ const fn builtin(
     version: &'static str,
     names: [&'static str; 3],
     short: &'static [&'static str],
-) -> Resource {
+) -> ResourceType {
     let [plural, singular, kind] = names;
-    Resource {
+    ResourceType {
         group,
         version,
         plural,
@@ -380,11 +383,11 @@ const fn custom(
     version: &'static str,
     names: [&'static str; 3],
     short: &'static [&'static str],
-) -> Resource {
-    Resource { custom: true, generation: true, ..builtin(group, version, names, short) }
+) -> ResourceType {
+    ResourceType { custom: true, generation: true, ..builtin(group, version, names, short) }
 }
 
-impl Resource {
+impl ResourceType {
     const fn namespaced(self) -> Self {
         Self { namespaced: true, ..self }
     }

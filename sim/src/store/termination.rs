@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::meta::{bump_generation, has_finalizers, may_vanish, metadata, str_at};
 use super::objects::{Key, key};
-use super::{ApiError, Deleted, Edit, Outcome, Removal, Resource, Scope, Store, resources};
+use super::{ApiError, Deleted, Edit, Removal, ResourceType, Scope, Store, WriteOutcome, resources};
 use crate::clock::rfc3339;
 
 /// The grace period of a pod that does not state one.
@@ -13,7 +13,7 @@ const DEFAULT_GRACE_SECONDS: i64 = 30;
 
 impl Store {
     /// Deletes an object, or marks it when finalizers or a pod's grace period hold it.
-    pub fn delete_with(&self, r: &Resource, ns: Option<&str>, name: &str, how: &Removal) -> Result<Deleted, ApiError> {
+    pub fn delete_with(&self, r: &ResourceType, ns: Option<&str>, name: &str, how: &Removal) -> Result<Deleted, ApiError> {
         let mut inner = self.lock();
         let key = key(ns, name);
         let old = inner.object(r, &key).cloned().ok_or_else(|| ApiError::not_found(r, name))?;
@@ -34,8 +34,8 @@ impl Store {
         meta.insert("deletionGracePeriodSeconds".to_owned(), json!(grace));
         let how = Edit { scope: Scope::Whole, dry_run: how.dry_run };
         Ok(match self.put(&mut inner, r, key, object, how) {
-            (object, Outcome::Removed) => Deleted::Gone(object),
-            (object, Outcome::Created | Outcome::Changed | Outcome::Unchanged) => Deleted::Terminating(object),
+            (object, WriteOutcome::Removed) => Deleted::Gone(object),
+            (object, WriteOutcome::Created | WriteOutcome::Changed | WriteOutcome::Unchanged) => Deleted::Terminating(object),
         })
     }
 
@@ -43,9 +43,9 @@ impl Store {
     ///
     /// Run one of these beside the controllers: it is the part of the kubelet that confirms a pod's end.
     pub async fn end_pods(&self, held: impl Fn(&Store, &Value) -> bool) {
-        let mut news = self.changes();
+        let mut revisions = self.changes();
         loop {
-            news.borrow_and_update();
+            revisions.borrow_and_update();
             let next = self.end_due_pods(&held);
             let due = async {
                 match next {
@@ -55,7 +55,7 @@ impl Store {
             };
             tokio::select! {
                 () = due => {}
-                alive = news.changed() => if alive.is_err() { return },
+                alive = revisions.changed() => if alive.is_err() { return },
             }
         }
     }

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::shape::{CredentialsMode, Mirror};
-use super::{Draft, Plan};
+use super::shape::{CcoMode, MirrorShape};
+use super::{BuildContext, ObjectDraft};
 use crate::store::resources::{
     AUTHENTICATIONS, CLOUDCREDENTIALS, CREDENTIALSREQUESTS, IMAGECONTENTSOURCEPOLICIES, IMAGEDIGESTMIRRORSETS, SECRETS,
 };
@@ -25,7 +25,7 @@ const COMPONENTS: [(&str, &str, &str, &str); 5] = [
     ),
 ];
 
-pub(super) fn drafts(plan: &Plan<'_>) -> Vec<Draft> {
+pub(super) fn drafts(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
     let mut all = vec![credentials(plan), authentication(plan)];
     all.extend(root_secret(plan));
     all.extend(requests(plan));
@@ -33,30 +33,33 @@ pub(super) fn drafts(plan: &Plan<'_>) -> Vec<Draft> {
     all
 }
 
-fn credentials(plan: &Plan<'_>) -> Draft {
+fn credentials(plan: &BuildContext<'_>) -> ObjectDraft {
     let shape = &plan.shape.credentials;
     let spec = json!({ "credentialsMode": shape.mode.text(), "logLevel": "Normal", "managementState": "Managed" });
     let mut object = json!({ "metadata": { "name": "cluster" }, "spec": spec, "status": {} });
     if !shape.upgradeable_to.is_empty() {
         object["metadata"]["annotations"] = json!({ "cloudcredential.openshift.io/upgradeable-to": shape.upgradeable_to });
     }
-    Draft::new(CLOUDCREDENTIALS, object)
+    ObjectDraft::new(CLOUDCREDENTIALS, object)
 }
 
-fn authentication(plan: &Plan<'_>) -> Draft {
+fn authentication(plan: &BuildContext<'_>) -> ObjectDraft {
     let spec = json!({ "type": "", "oauthMetadata": { "name": "" }, "serviceAccountIssuer": plan.shape.credentials.issuer });
-    Draft::new(AUTHENTICATIONS, json!({ "metadata": { "name": "cluster" }, "spec": spec, "status": {} }))
+    ObjectDraft::new(AUTHENTICATIONS, json!({ "metadata": { "name": "cluster" }, "spec": spec, "status": {} }))
 }
 
 /// The cloud's root credentials, which an administrator may have removed, or never have given.
-fn root_secret(plan: &Plan<'_>) -> Option<Draft> {
+fn root_secret(plan: &BuildContext<'_>) -> Option<ObjectDraft> {
     let shape = &plan.shape.credentials;
-    let kept = shape.root_secret && shape.mode != CredentialsMode::Manual;
+    let kept = shape.root_secret && shape.mode != CcoMode::Manual;
     let name = plan.shape.platform.root_secret().filter(|_| kept)?;
-    Some(Draft::new(SECRETS, json!({ "metadata": { "name": name, "namespace": "kube-system" }, "type": "Opaque", "data": {} })))
+    Some(ObjectDraft::new(
+        SECRETS,
+        json!({ "metadata": { "name": name, "namespace": "kube-system" }, "type": "Opaque", "data": {} }),
+    ))
 }
 
-fn requests(plan: &Plan<'_>) -> Vec<Draft> {
+fn requests(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
     let Some(kind) = plan.shape.platform.provider_spec() else { return vec![] };
     let request = |(name, namespace, secret, account): (&str, &str, &str, &str)| {
         let provider = json!({ "apiVersion": "cloudcredential.openshift.io/v1", "kind": kind });
@@ -65,19 +68,19 @@ fn requests(plan: &Plan<'_>) -> Vec<Draft> {
         let object = json!({ "metadata": { "name": name, "namespace": REQUESTS }, "spec": spec,
             "status": { "provisioned": true, "lastSyncGeneration": 1 } });
         let secret = json!({ "metadata": { "name": secret, "namespace": namespace }, "type": "Opaque", "data": {} });
-        [Draft::new(CREDENTIALSREQUESTS, object), Draft::new(SECRETS, secret)]
+        [ObjectDraft::new(CREDENTIALSREQUESTS, object), ObjectDraft::new(SECRETS, secret)]
     };
     COMPONENTS.into_iter().flat_map(request).collect()
 }
 
-fn mirrored(index: usize, mirror: &Mirror) -> Draft {
+fn mirrored(index: usize, mirror: &MirrorShape) -> ObjectDraft {
     let entry: Value = json!([{ "source": mirror.source, "mirrors": mirror.mirrors }]);
     let metadata = json!({ "name": format!("mirror-{index}") });
     if mirror.policy {
-        return Draft::new(
+        return ObjectDraft::new(
             IMAGECONTENTSOURCEPOLICIES,
             json!({ "metadata": metadata, "spec": { "repositoryDigestMirrors": entry } }),
         );
     }
-    Draft::new(IMAGEDIGESTMIRRORSETS, json!({ "metadata": metadata, "spec": { "imageDigestMirrors": entry } }))
+    ObjectDraft::new(IMAGEDIGESTMIRRORSETS, json!({ "metadata": metadata, "spec": { "imageDigestMirrors": entry } }))
 }

@@ -11,7 +11,7 @@ use crate::store::Store;
 use crate::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, NODES, PDBS};
 
 /// An alert whose condition holds.
-struct Alert {
+struct SimAlert {
     name: &'static str,
     severity: &'static str,
     /// Since when its condition holds.
@@ -23,7 +23,7 @@ struct Alert {
 }
 
 /// Every alert that is pending or firing, as `/api/v1/alerts` lists it.
-pub(crate) fn standing(store: &Store, extra: &[AlertShape]) -> Vec<Value> {
+pub(crate) fn active(store: &Store, extra: &[AlertShape]) -> Vec<Value> {
     let now = store.clock().now();
     let mut all = vec![watchdog(store)];
     all.extend(store.list(&CLUSTEROPERATORS).iter().flat_map(|o| of_operator(o)));
@@ -35,7 +35,7 @@ pub(crate) fn standing(store: &Store, extra: &[AlertShape]) -> Vec<Value> {
     listed
 }
 
-impl Alert {
+impl SimAlert {
     fn to_value(&self, now: DateTime<Utc>) -> Value {
         let mut labels: Map<String, Value> = self.labels.iter().map(|(k, v)| ((*k).to_owned(), json!(v))).collect();
         labels.insert("alertname".into(), json!(self.name));
@@ -47,8 +47,8 @@ impl Alert {
 }
 
 /// Always fires, so that silence can be told from health.
-fn watchdog(store: &Store) -> Alert {
-    Alert {
+fn watchdog(store: &Store) -> SimAlert {
+    SimAlert {
         name: "Watchdog",
         severity: "none",
         since: store.clock().epoch(),
@@ -63,11 +63,11 @@ fn holds(object: &Value, kind: &str, status: &str) -> Option<DateTime<Utc>> {
     condition(object, kind).filter(|c| c["status"] == status).and_then(|c| time(c, "/lastTransitionTime"))
 }
 
-fn of_operator(operator: &Value) -> Vec<Alert> {
+fn of_operator(operator: &Value) -> Vec<SimAlert> {
     let of = |kind: &str, status: &str, alert: (&'static str, &'static str), minutes: i64, what: &str| {
         let since = holds(operator, kind, status)?;
         let reason = condition(operator, kind).map_or("", |c| text(c, "/reason"));
-        Some(Alert {
+        Some(SimAlert {
             name: alert.0,
             severity: alert.1,
             since,
@@ -85,11 +85,11 @@ fn of_operator(operator: &Value) -> Vec<Alert> {
     down.into_iter().chain(degraded).collect()
 }
 
-fn of_node(node: &Value) -> Vec<Alert> {
+fn of_node(node: &Value) -> Vec<SimAlert> {
     let labels = |key: &'static str| vec![(key, name(node).to_owned())];
     let mut all = vec![];
     let silent = holds(node, "Ready", "Unknown").or_else(|| holds(node, "Ready", "False"));
-    all.extend(silent.map(|since| Alert {
+    all.extend(silent.map(|since| SimAlert {
         name: "KubeNodeNotReady",
         severity: "warning",
         since,
@@ -99,7 +99,7 @@ fn of_node(node: &Value) -> Vec<Alert> {
     }));
     let reason = annotation(node, &mco("reason"));
     if annotation(node, &mco("state")) == "Degraded" && reason.starts_with("failed to drain") {
-        all.push(Alert {
+        all.push(SimAlert {
             name: "MCCDrainError",
             severity: "warning",
             since: cordoned_at(node).unwrap_or(DateTime::UNIX_EPOCH) + TimeDelta::hours(1),
@@ -118,7 +118,7 @@ fn cordoned_at(node: &Value) -> Option<DateTime<Utc>> {
     taints.iter().find(|t| t["key"] == "node.kubernetes.io/unschedulable").and_then(|t| time(t, "/timeAdded"))
 }
 
-fn of_budget(budget: &Value) -> Option<Alert> {
+fn of_budget(budget: &Value) -> Option<SimAlert> {
     let count = |key: &str| budget["status"][key].as_u64().unwrap_or(0);
     let (expected, healthy, desired) = (count("expectedPods"), count("currentHealthy"), count("desiredHealthy"));
     let since = holds(budget, "DisruptionAllowed", "False").filter(|_| expected > 0)?;
@@ -127,7 +127,7 @@ fn of_budget(budget: &Value) -> Option<Alert> {
     } else {
         ("PodDisruptionBudgetAtLimit", "warning", 60, "at the minimum that its disruption budget allows")
     };
-    Some(Alert {
+    Some(SimAlert {
         name: alert,
         severity,
         since,
@@ -137,9 +137,9 @@ fn of_budget(budget: &Value) -> Option<Alert> {
     })
 }
 
-fn not_upgradeable(version: &Value) -> Option<Alert> {
+fn not_upgradeable(version: &Value) -> Option<SimAlert> {
     let since = holds(version, "Upgradeable", "False")?;
-    Some(Alert {
+    Some(SimAlert {
         name: "ClusterNotUpgradeable",
         severity: "info",
         since,

@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use super::operators::OPERATORS;
-use super::shape::{NetworkPlugin, Platform};
+use super::shape::{CniPlugin, Platform};
 use super::signers::SIGNERS;
-use super::{CLUSTER_AGE, Draft, Plan};
+use super::{BuildContext, CLUSTER_AGE, ObjectDraft};
 use crate::store::resources::{
     APIREQUESTCOUNTS, CLUSTERSERVICEVERSIONS, CONFIGMAPS, ETCDS, INFRASTRUCTURES, NAMESPACES, PROXIES, SECRETS,
 };
@@ -20,9 +20,9 @@ pub(crate) const ADMIN_GATES: (&str, &str) = ("openshift-config-managed", "admin
 /// The ConfigMap of acknowledgements.
 pub(crate) const ADMIN_ACKS: (&str, &str) = ("openshift-config", "admin-acks");
 
-pub(super) fn namespaces(network: NetworkPlugin) -> Vec<Draft> {
+pub(super) fn namespaces(network: CniPlugin) -> Vec<ObjectDraft> {
     // A plugin that does not connect the pods has none.
-    let absent = |name: &str| NetworkPlugin::ALL.iter().any(|plugin| *plugin != network && plugin.daemon_set().0 == name);
+    let absent = |name: &str| CniPlugin::ALL.iter().any(|plugin| *plugin != network && plugin.daemon_set().0 == name);
     let platform = OPERATORS.iter().flat_map(|o| o.namespaces.iter().copied()).filter(|name| !absent(name));
     let others =
         ["default", "kube-system", "openshift", "openshift-config", "openshift-config-managed", "openshift-cluster-version"];
@@ -33,14 +33,14 @@ pub(super) fn namespaces(network: NetworkPlugin) -> Vec<Draft> {
 }
 
 /// A namespace.
-pub(super) fn namespace(name: &str) -> Draft {
+pub(super) fn namespace(name: &str) -> ObjectDraft {
     let labels = json!({ "kubernetes.io/metadata.name": name });
     let object = json!({ "metadata": { "name": name, "labels": labels }, "spec": { "finalizers": ["kubernetes"] },
         "status": { "phase": "Active" } });
-    Draft::new(NAMESPACES, object)
+    ObjectDraft::new(NAMESPACES, object)
 }
 
-pub(super) fn drafts(plan: &mut Plan<'_>) -> Vec<Draft> {
+pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     let mut all = vec![infrastructure(plan), install_config(), proxy(), etcd(plan)];
     all.extend(signers(plan));
     all.extend(super::network::drafts(plan));
@@ -56,7 +56,7 @@ pub(super) fn drafts(plan: &mut Plan<'_>) -> Vec<Draft> {
                 "byUser": [{ "username": api.user, "userAgent": "traffic-shaper/v0.3", "requestCount": api.requests,
                     "byVerb": [{ "verb": "list", "requestCount": api.requests }] }] }] }],
         });
-        Draft::new(
+        ObjectDraft::new(
             APIREQUESTCOUNTS,
             json!({ "metadata": { "name": api.name }, "spec": { "numberOfUsersToReport": 10 }, "status": status }),
         )
@@ -71,7 +71,7 @@ pub(super) fn drafts(plan: &mut Plan<'_>) -> Vec<Draft> {
         let annotations =
             json!({ "olm.properties": json!(limit).to_string(), PROPERTIES: json!({ "properties": known }).to_string() });
         all.push(namespace(&op.namespace));
-        all.push(Draft::new(
+        all.push(ObjectDraft::new(
             CLUSTERSERVICEVERSIONS,
             json!({
                 "metadata": { "name": op.name, "namespace": op.namespace, "annotations": annotations },
@@ -89,17 +89,17 @@ pub(crate) fn gates(shape: &super::shape::ClusterShape, minor: u64) -> Value {
     Value::Object(pairs.map(|g| (g.key.clone(), json!(g.text))).collect())
 }
 
-fn config_map((namespace, name): (&str, &str), data: &Value) -> Draft {
-    Draft::new(CONFIGMAPS, json!({ "metadata": { "name": name, "namespace": namespace }, "data": data }))
+fn config_map((namespace, name): (&str, &str), data: &Value) -> ObjectDraft {
+    ObjectDraft::new(CONFIGMAPS, json!({ "metadata": { "name": name, "namespace": namespace }, "data": data }))
 }
 
 /// Without a proxy, and without authorities that an administrator trusts.
-fn proxy() -> Draft {
-    Draft::new(PROXIES, json!({ "metadata": { "name": "cluster" }, "spec": { "trustedCA": { "name": "" } }, "status": {} }))
+fn proxy() -> ObjectDraft {
+    ObjectDraft::new(PROXIES, json!({ "metadata": { "name": "cluster" }, "spec": { "trustedCA": { "name": "" } }, "status": {} }))
 }
 
 /// The operator of etcd, which counts the members.
-fn etcd(plan: &Plan<'_>) -> Draft {
+fn etcd(plan: &BuildContext<'_>) -> ObjectDraft {
     let condition = |kind: &str, status: &str, reason: &str, message: String| json!({ "type": kind, "status": status, "reason": reason, "message": message, "lastTransitionTime": plan.ago(CLUSTER_AGE) });
     let members = plan.shape.control_plane + usize::from(plan.shape.has_arbiter());
     let conditions = json!([
@@ -108,17 +108,17 @@ fn etcd(plan: &Plan<'_>) -> Draft {
         condition("EtcdMembersProgressing", "False", "AsExpected", "No unstarted etcd members found".to_owned()),
     ]);
     let spec = json!({ "managementState": "Managed" });
-    Draft::new(ETCDS, json!({ "metadata": { "name": "cluster" }, "spec": spec, "status": { "conditions": conditions } }))
+    ObjectDraft::new(ETCDS, json!({ "metadata": { "name": "cluster" }, "spec": spec, "status": { "conditions": conditions } }))
 }
 
-fn install_config() -> Draft {
+fn install_config() -> ObjectDraft {
     config_map(
         ("kube-system", "cluster-config-v1"),
         &json!({ "install-config": "metadata:\n  name: harbour\nnetworking:\n  machineNetwork:\n  - cidr: 10.0.0.0/16\n" }),
     )
 }
 
-fn infrastructure(plan: &Plan<'_>) -> Draft {
+fn infrastructure(plan: &BuildContext<'_>) -> ObjectDraft {
     let topology = plan.shape.topology();
     let platform = plan.shape.platform.name();
     let mut platform_status = json!({ "type": platform });
@@ -134,11 +134,11 @@ fn infrastructure(plan: &Plan<'_>) -> Draft {
         "etcdDiscoveryDomain": "",
     });
     let spec = json!({ "platformSpec": platform_spec, "cloudConfig": { "name": "" } });
-    Draft::new(INFRASTRUCTURES, json!({ "metadata": { "name": "cluster" }, "spec": spec, "status": status }))
+    ObjectDraft::new(INFRASTRUCTURES, json!({ "metadata": { "name": "cluster" }, "spec": spec, "status": status }))
 }
 
 /// The Secrets that hold the signers' current certificates.
-fn signers(plan: &Plan<'_>) -> Vec<Draft> {
+fn signers(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
     let bundle = plan.client_ca();
     let held = SIGNERS.iter().enumerate().filter_map(|(index, signer)| Some((signer.secret?, bundle.current(index)?)));
     held.map(|((namespace, name), certificate)| {
@@ -146,7 +146,7 @@ fn signers(plan: &Plan<'_>) -> Vec<Draft> {
             "metadata": { "name": name, "namespace": namespace, "annotations": certificate.annotations() },
             "type": "kubernetes.io/tls", "data": { "tls.crt": "", "tls.key": "" },
         });
-        Draft::new(SECRETS, object)
+        ObjectDraft::new(SECRETS, object)
     })
     .collect()
 }

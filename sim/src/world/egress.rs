@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 use super::config;
 use super::json::{annotate, annotation, label, name, namespace, put, text};
 use super::nodes::address_of;
-use super::overlays::lay;
-use super::shape::{NetworkPlugin, Platform};
+use super::overlays::apply;
+use super::shape::{CniPlugin, Platform};
 use crate::store::resources::{EGRESSFIREWALLS, EGRESSIPS, EGRESSNETWORKPOLICIES, HOSTSUBNETS, NAMESPACES, NETNAMESPACES, NODES};
-use crate::store::{ApiError, Preconditions, Resource, Store};
+use crate::store::{ApiError, Preconditions, ResourceType, Store};
 
 /// On an object of a plugin: the network operator forgets to carry it over.
 pub(crate) const LOST: &str = "windlass.sim/lost";
@@ -31,7 +31,7 @@ const CLOUD_RANGE: &str = "cloud.network.openshift.io/egress-ipconfig";
 const READS_RANGES_SINCE: u64 = 16;
 
 /// Gives some namespaces something of each, in the kinds of the plugin that connects the cluster.
-pub(super) fn install(store: &Store, plugin: NetworkPlugin, platform: Platform) -> Result<(), ApiError> {
+pub(super) fn install(store: &Store, plugin: CniPlugin, platform: Platform) -> Result<(), ApiError> {
     let allow = |host: &str| json!({ "type": "Allow", "to": { "dnsName": host } });
     let deny = json!({ "type": "Deny", "to": { "cidrSelector": "0.0.0.0/0" } });
     let all = [
@@ -46,8 +46,8 @@ pub(super) fn install(store: &Store, plugin: NetworkPlugin, platform: Platform) 
             (!rules.is_null()).then(|| firewall(plugin, name, &rules)),
             has_multicast.then(|| multicast(plugin, name)),
         ];
-        if plugin != NetworkPlugin::Kuryr {
-            objects.iter().flatten().try_for_each(|object| lay(store, object))?;
+        if plugin != CniPlugin::Kuryr {
+            objects.iter().flatten().try_for_each(|object| apply(store, object))?;
         }
     }
     // By name workers come last; a compact cluster has none.
@@ -58,9 +58,9 @@ pub(super) fn install(store: &Store, plugin: NetworkPlugin, platform: Platform) 
             store.modify(&NODES, None, name(node), |n| annotate(n, CLOUD_RANGE, &interfaces.to_string()))?;
         }
         match plugin {
-            NetworkPlugin::Sdn => lay(store, &host_subnet(node, &json!([RANGE])))?,
-            NetworkPlugin::Ovn => make_assignable(store, name(node), &Value::Null)?,
-            NetworkPlugin::Kuryr => {}
+            CniPlugin::Sdn => apply(store, &host_subnet(node, &json!([RANGE])))?,
+            CniPlugin::Ovn => make_assignable(store, name(node), &Value::Null)?,
+            CniPlugin::Kuryr => {}
         }
     }
     assign(store)
@@ -77,25 +77,25 @@ pub(crate) struct Conversion<'a> {
 
 impl Conversion<'_> {
     /// The objects to convert; none if the feature is switched off.
-    fn list(&self, feature: &str, kind: &Resource) -> Vec<Arc<Value>> {
+    fn list(&self, feature: &str, kind: &ResourceType) -> Vec<Arc<Value>> {
         let mut all = self.store.list(kind);
         all.retain(|object| self.features[feature] != false && object["metadata"]["annotations"][LOST].is_null());
         all
     }
 
     /// Of several policies in a namespace, the last one wins.
-    fn firewalls(&self, from: &Resource, to: NetworkPlugin) -> Result<(), ApiError> {
+    fn firewalls(&self, from: &ResourceType, to: CniPlugin) -> Result<(), ApiError> {
         let all = self.list("egressFirewall", from);
         let last: BTreeMap<_, _> = all.iter().map(|object| (namespace(object), &object["spec"]["egress"])).collect();
-        last.into_iter().try_for_each(|(within, rules)| lay(self.store, &firewall(to, within, rules)))
+        last.into_iter().try_for_each(|(within, rules)| apply(self.store, &firewall(to, within, rules)))
     }
 
     /// To OVN-Kubernetes. Egress IPs are moved, not copied: NetNamespaces and HostSubnets are emptied.
     pub(crate) fn forward(&self) -> Result<(), ApiError> {
         let store = self.store;
-        self.firewalls(&EGRESSNETWORKPOLICIES, NetworkPlugin::Ovn)?;
+        self.firewalls(&EGRESSNETWORKPOLICIES, CniPlugin::Ovn)?;
         for object in self.list("multicast", &NETNAMESPACES).iter().filter(|o| annotation(o, SDN_MULTICAST) == "true") {
-            lay(store, &multicast(NetworkPlugin::Ovn, name(object)))?;
+            apply(store, &multicast(CniPlugin::Ovn, name(object)))?;
         }
         let mut hosts = self.list("egressIP", &HOSTSUBNETS);
         hosts.retain(|host| has_any(host, "egressIPs") || (self.minor >= READS_RANGES_SINCE && has_any(host, "egressCIDRs")));
@@ -111,7 +111,7 @@ impl Conversion<'_> {
             store.modify(&HOSTSUBNETS, None, name(host), empty)?;
         }
         for object in self.list("egressIP", &NETNAMESPACES).iter().filter(|o| has_any(o, "egressIPs")) {
-            lay(store, &addresses(NetworkPlugin::Ovn, name(object), &object["egressIPs"]))?;
+            apply(store, &addresses(CniPlugin::Ovn, name(object), &object["egressIPs"]))?;
             store.modify(&NETNAMESPACES, None, name(object), empty)?;
         }
         Ok(())
@@ -120,7 +120,7 @@ impl Conversion<'_> {
     /// To OpenShift SDN. Only firewalls can be converted before it runs and has created its NetNamespaces and HostSubnets.
     pub(crate) fn back(&self, sdn_runs: bool) -> Result<(), ApiError> {
         let store = self.store;
-        self.firewalls(&EGRESSFIREWALLS, NetworkPlugin::Sdn)?;
+        self.firewalls(&EGRESSFIREWALLS, CniPlugin::Sdn)?;
         if !sdn_runs {
             return Ok(());
         }
@@ -130,7 +130,7 @@ impl Conversion<'_> {
             store.create(&HOSTSUBNETS, host)?;
         }
         for object in self.list("multicast", &NAMESPACES).iter().filter(|o| annotation(o, OVN_MULTICAST) == "true") {
-            lay(store, &multicast(NetworkPlugin::Sdn, name(object)))?;
+            apply(store, &multicast(CniPlugin::Sdn, name(object)))?;
             store.modify(&NAMESPACES, None, name(object), |n| {
                 put(&mut n["metadata"]["annotations"], OVN_MULTICAST, Value::Null);
             })?;
@@ -140,11 +140,11 @@ impl Conversion<'_> {
             if !store.has_namespace(selected) {
                 return Err(ApiError::bad_request(format!("EgressIP {} selects no namespace by name", name(&object))));
             }
-            lay(store, &addresses(NetworkPlugin::Sdn, selected, &object["spec"]["egressIPs"]))?;
+            apply(store, &addresses(CniPlugin::Sdn, selected, &object["spec"]["egressIPs"]))?;
         }
         let nodes = self.list("egressIP", &NODES);
         let mut hosts = nodes.iter().filter(|node| label(node, ASSIGNABLE).is_some());
-        let converted = hosts.try_for_each(|node| lay(store, &host_subnet(node, &self.ranges(node)?)));
+        let converted = hosts.try_for_each(|node| apply(store, &host_subnet(node, &self.ranges(node)?)));
         assign(store).and(converted)
     }
 
@@ -159,11 +159,11 @@ impl Conversion<'_> {
 }
 
 /// Takes away what a plugin has, as with the definitions of its kinds.
-pub(crate) fn forget(store: &Store, plugin: NetworkPlugin) -> Result<(), ApiError> {
-    let kinds: &[&Resource] = match plugin {
-        NetworkPlugin::Sdn => &[&NETNAMESPACES, &HOSTSUBNETS, &EGRESSNETWORKPOLICIES],
-        NetworkPlugin::Ovn => &[&EGRESSIPS, &EGRESSFIREWALLS],
-        NetworkPlugin::Kuryr => &[],
+pub(crate) fn forget(store: &Store, plugin: CniPlugin) -> Result<(), ApiError> {
+    let kinds: &[&ResourceType] = match plugin {
+        CniPlugin::Sdn => &[&NETNAMESPACES, &HOSTSUBNETS, &EGRESSNETWORKPOLICIES],
+        CniPlugin::Ovn => &[&EGRESSIPS, &EGRESSFIREWALLS],
+        CniPlugin::Kuryr => &[],
     };
     for kind in kinds {
         for object in store.list(kind) {
@@ -182,14 +182,14 @@ fn has_any(object: &Value, key: &str) -> bool {
     object[key].as_array().is_some_and(|list| !list.is_empty())
 }
 
-fn firewall(plugin: NetworkPlugin, namespace: &str, rules: &Value) -> Value {
-    let resource = if plugin == NetworkPlugin::Sdn { &EGRESSNETWORKPOLICIES } else { &EGRESSFIREWALLS };
+fn firewall(plugin: CniPlugin, namespace: &str, rules: &Value) -> Value {
+    let resource = if plugin == CniPlugin::Sdn { &EGRESSNETWORKPOLICIES } else { &EGRESSFIREWALLS };
     json!({ "apiVersion": format!("{}/{}", resource.group, resource.version), "kind": resource.kind,
         "metadata": { "name": "default", "namespace": namespace }, "spec": { "egress": rules } })
 }
 
-fn addresses(plugin: NetworkPlugin, namespace: &str, ips: &Value) -> Value {
-    if plugin == NetworkPlugin::Sdn {
+fn addresses(plugin: CniPlugin, namespace: &str, ips: &Value) -> Value {
+    if plugin == CniPlugin::Sdn {
         return json!({ "apiVersion": "network.openshift.io/v1", "kind": "NetNamespace", "metadata": { "name": namespace },
             "netname": namespace, "egressIPs": ips });
     }
@@ -197,8 +197,8 @@ fn addresses(plugin: NetworkPlugin, namespace: &str, ips: &Value) -> Value {
         "spec": { "egressIPs": ips, "namespaceSelector": { "matchLabels": { "kubernetes.io/metadata.name": namespace } } } })
 }
 
-fn multicast(plugin: NetworkPlugin, namespace: &str) -> Value {
-    if plugin == NetworkPlugin::Sdn {
+fn multicast(plugin: CniPlugin, namespace: &str) -> Value {
+    if plugin == CniPlugin::Sdn {
         return json!({ "apiVersion": "network.openshift.io/v1", "kind": "NetNamespace",
             "metadata": { "name": namespace, "annotations": { SDN_MULTICAST: "true" } }, "netname": namespace });
     }

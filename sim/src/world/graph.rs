@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 /// What the update service knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct UpdateGraph {
+pub struct SimGraph {
     /// Every release.
-    pub releases: Vec<Release>,
+    pub releases: Vec<SimRelease>,
     /// Every update that it offers, conditional ones included.
     pub edges: Vec<Edge>,
 }
@@ -17,7 +17,7 @@ pub struct UpdateGraph {
 /// One release.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Release {
+pub struct SimRelease {
     /// Its version, e.g. `4.17.11`.
     pub version: String,
     /// The channels that carry it.
@@ -66,7 +66,7 @@ pub enum Applies {
     Unknown,
 }
 
-impl Release {
+impl SimRelease {
     /// A release for amd64 that no channel carries.
     pub fn unlisted(version: &str) -> Self {
         Self { version: version.to_owned(), channels: vec![], multi: false }
@@ -97,12 +97,12 @@ impl Release {
     }
 
     /// The same as a version operator of this minor release writes it: newer ones tell a payload for all architectures.
-    pub fn told_by(&self, running: u64) -> Value {
-        let mut told = self.to_value();
-        if self.multi && running >= TELLS_ARCHITECTURE_SINCE {
-            told["architecture"] = json!("Multi");
+    pub fn reported_by(&self, running: u64) -> Value {
+        let mut reported = self.to_value();
+        if self.multi && running >= REPORTS_ARCHITECTURE_SINCE {
+            reported["architecture"] = json!("Multi");
         }
-        told
+        reported
     }
 
     /// The version parsed; `0.0.0` when it isn't one.
@@ -130,7 +130,7 @@ impl Release {
 }
 
 /// The minor release since which a ClusterVersion tells the architecture of releases.
-const TELLS_ARCHITECTURE_SINCE: u64 = 21;
+const REPORTS_ARCHITECTURE_SINCE: u64 = 21;
 
 /// The digest of a pull spec, `sha256:…`; the whole of it when it names none.
 pub fn digest(image: &str) -> &str {
@@ -180,7 +180,7 @@ pub fn parse(version: &str) -> Version {
     release(version).unwrap_or(Version::new(0, 0, 0))
 }
 
-impl UpdateGraph {
+impl SimGraph {
     /// A graph around `from` that shows what real ones do: several patch releases of each minor up to the next one with extended
     /// support, a newest release of the next minor with no way on, and conditional edges whose risk applies, does not, or cannot be
     /// evaluated.
@@ -199,14 +199,14 @@ impl UpdateGraph {
             // The cluster's own release keeps its name.
             let named = if minor == first { vec![format!("{}.{}", v.major, v.minor)] } else { names(minor) };
             for (name, patch) in named.iter().flat_map(|name| patches.iter().map(move |patch| (name, patch))) {
-                releases.push(Release { version: format!("{name}.{patch}"), channels: channels(minor, last), multi: false });
+                releases.push(SimRelease { version: format!("{name}.{patch}"), channels: channels(minor, last), multi: false });
             }
         }
         // Early releases have versions of their own, such as 4.17.0-rc.2.
         if release(from).is_some() {
-            releases.push(Release { version: from.to_owned(), channels: channels(first, last), multi: false });
+            releases.push(SimRelease { version: from.to_owned(), channels: channels(first, last), multi: false });
         }
-        releases.sort_by_key(Release::semver);
+        releases.sort_by_key(SimRelease::semver);
         releases.dedup_by(|a, b| a.version == b.version);
         let mut graph = Self { releases, edges: vec![] };
         graph.connect(first, z);
@@ -214,7 +214,7 @@ impl UpdateGraph {
     }
 
     fn connect(&mut self, first: u64, z: u64) {
-        let versions: Vec<Version> = self.releases.iter().map(Release::semver).collect();
+        let versions: Vec<Version> = self.releases.iter().map(SimRelease::semver).collect();
         for from in &versions {
             // From 4.y a major update leads to 5.0 alone.
             let follows = |to: &&Version| *to > from && (to.major == from.major || (to.major, to.minor) == (5, 0));
@@ -244,12 +244,12 @@ impl UpdateGraph {
     }
 
     /// The release of this version.
-    pub fn release(&self, version: &str) -> Option<&Release> {
+    pub fn release(&self, version: &str) -> Option<&SimRelease> {
         self.releases.iter().find(|r| r.version == version)
     }
 
     /// The release of this pull spec, whichever mirror it names: the digest decides.
-    pub fn by_image(&self, image: &str) -> Option<&Release> {
+    pub fn by_image(&self, image: &str) -> Option<&SimRelease> {
         self.releases.iter().find(|r| digest(&r.image()) == digest(image))
     }
 
@@ -264,8 +264,8 @@ impl UpdateGraph {
     }
 
     /// The updates that `channel` offers to `from`, newest first; none when the channel does not know `from`.
-    pub fn updates(&self, channel: &str, from: &str) -> Option<Vec<(&Release, &Edge)>> {
-        let carried = |r: &&Release| r.channels.iter().any(|c| c == channel);
+    pub fn updates(&self, channel: &str, from: &str) -> Option<Vec<(&SimRelease, &Edge)>> {
+        let carried = |r: &&SimRelease| r.channels.iter().any(|c| c == channel);
         self.release(from).filter(carried)?;
         let mut found: Vec<_> = self
             .edges
@@ -285,7 +285,7 @@ impl UpdateGraph {
     }
 
     /// Says of every update between two releases, or two minor versions, whether a risk applies.
-    pub fn judge_risk(&mut self, from: &str, to: &str, name: &str, applies: Applies) {
+    pub fn set_risk(&mut self, from: &str, to: &str, name: &str, applies: Applies) {
         let hits = |pattern: &str, version: &str| version == pattern || version.starts_with(&format!("{pattern}."));
         for edge in self.edges.iter_mut().filter(|e| hits(from, &e.from) && hits(to, &e.to)) {
             match edge.risks.iter_mut().find(|risk| risk.name == name) {
@@ -297,10 +297,10 @@ impl UpdateGraph {
 
     /// The document that the update service sends for `channel`.
     pub fn document(&self, channel: &str) -> Value {
-        let carried: Vec<&Release> = self.releases.iter().filter(|r| r.channels.iter().any(|c| c == channel)).collect();
+        let carried: Vec<&SimRelease> = self.releases.iter().filter(|r| r.channels.iter().any(|c| c == channel)).collect();
         let index = |version: &str| carried.iter().position(|r| r.version == version);
         let inside = |e: &&Edge| index(&e.from).is_some() && index(&e.to).is_some();
-        let node = |r: &&Release| {
+        let node = |r: &&SimRelease| {
             let mut metadata = json!({ "url": r.url(), "io.openshift.upgrades.graph.release.channels": r.channels.join(",") });
             if r.multi {
                 metadata["release.openshift.io/architecture"] = json!("multi");
@@ -367,7 +367,7 @@ mod tests {
     use super::*;
 
     fn check(channel: &str, from: &str, plain: &[&str], conditional: &[&str]) {
-        let graph = UpdateGraph::eus("4.16.21");
+        let graph = SimGraph::eus("4.16.21");
         let found = graph.updates(channel, from).expect("the channel carries the version");
         let split = |risky: bool| -> Vec<&str> {
             found.iter().filter(|(_, e)| e.risks.is_empty() != risky).map(|(r, _)| r.version.as_str()).collect()
@@ -381,14 +381,14 @@ mod tests {
         check("eus-4.18", "4.16.21", &["4.17.12", "4.17.11", "4.16.25", "4.16.23"], &["4.17.10", "4.17.9"]);
         check("eus-4.18", "4.17.11", &["4.18.5", "4.18.3", "4.18.1", "4.17.12"], &["4.18.6"]);
         check("eus-4.18", "4.17.12", &[], &[]);
-        assert!(UpdateGraph::eus("4.16.21").updates("stable-4.16", "4.17.11").is_none());
+        assert!(SimGraph::eus("4.16.21").updates("stable-4.16", "4.17.11").is_none());
     }
 
     /// upstream: releases-after-4.22
     #[test]
     fn minor_releases_go_on_to_the_next_major() {
         assert_eq!((name_of(22), name_of(23), name_of(25)), ("4.22".into(), "5.0".into(), "5.2".into()));
-        let graph = UpdateGraph::eus("4.22.9");
+        let graph = SimGraph::eus("4.22.9");
         let to = |from| -> Vec<String> {
             let found = graph.updates("eus-5.2", from).expect("the channel carries it");
             found.into_iter().filter(|(r, _)| r.version[..4] != from[..4]).map(|(r, _)| r.version.clone()).collect()
@@ -399,30 +399,30 @@ mod tests {
         assert!(to("4.23.11").is_empty());
         let kubelet = graph.release("5.0.11").expect("a release").kubelet();
         assert!(kubelet.starts_with("v1.36."), "{kubelet}");
-        assert!(UpdateGraph::eus("5.2.3").releases.iter().any(|r| r.version == "5.5.6"));
+        assert!(SimGraph::eus("5.2.3").releases.iter().any(|r| r.version == "5.5.6"));
     }
 
     /// upstream: payload-architecture
     #[test]
     fn the_payload_for_all_architectures_is_another_one() {
-        let amd64 = UpdateGraph::eus("4.20.21");
+        let amd64 = SimGraph::eus("4.20.21");
         let multi = amd64.clone().for_payload(true);
         let (one, other) = (&amd64.releases[0], &multi.releases[0]);
         assert!(one.version == other.version && one.image() != other.image());
-        assert!(other.told_by(20)["architecture"].is_null() && one.told_by(21)["architecture"].is_null());
-        assert_eq!(other.told_by(21)["architecture"], "Multi");
+        assert!(other.reported_by(20)["architecture"].is_null() && one.reported_by(21)["architecture"].is_null());
+        assert_eq!(other.reported_by(21)["architecture"], "Multi");
     }
 
     #[test]
     fn the_document_lists_edges_by_index() {
-        let document = UpdateGraph::eus("4.16.21").document("stable-4.16");
+        let document = SimGraph::eus("4.16.21").document("stable-4.16");
         assert_eq!(document["nodes"].as_array().map(Vec::len), Some(5));
         assert_eq!(document["edges"].as_array().map(Vec::len), Some(10));
     }
 
     #[test]
     fn a_release_names_what_it_brings() {
-        let release = UpdateGraph::eus("4.16.21").release("4.17.11").cloned().expect("a release of the graph");
+        let release = SimGraph::eus("4.16.21").release("4.17.11").cloned().expect("a release of the graph");
         assert!(release.kubelet().starts_with("v1.30."));
         assert!(release.os_image().contains(" 417.94."));
         assert_eq!(release.image().len(), "quay.io/openshift-release-dev/ocp-release@sha256:".len() + 64);

@@ -3,11 +3,11 @@
 use serde_json::{Value, json};
 
 use super::workloads::{POD_AGE, STATIC_PODS, start};
-use super::{Draft, Plan};
+use super::{BuildContext, ObjectDraft};
 use crate::store::resources::{PDBS, PODS};
 
 /// The guards of a control plane that has more than one node.
-pub(super) fn drafts(plan: &Plan<'_>, masters: &[String]) -> Vec<Draft> {
+pub(super) fn drafts(plan: &BuildContext<'_>, masters: &[String]) -> Vec<ObjectDraft> {
     if masters.len() < 2 {
         return vec![];
     }
@@ -16,14 +16,14 @@ pub(super) fn drafts(plan: &Plan<'_>, masters: &[String]) -> Vec<Draft> {
         for node in masters {
             let mut pod = guard(ns, operand, node);
             start(&mut pod, node, &plan.ago(POD_AGE));
-            all.push(Draft::new(PODS, pod).aged(POD_AGE));
+            all.push(ObjectDraft::new(PODS, pod).aged(POD_AGE));
         }
         let mut budget = json!({
             "metadata": { "name": budget_name(operand), "namespace": ns },
             "spec": { "minAvailable": masters.len() - 1, "selector": { "matchLabels": { "app": "guard" } } },
         });
         crate::controllers::budgets::apply(&mut budget, masters.len(), masters.len(), plan.now);
-        all.push(Draft::new(PDBS, budget));
+        all.push(ObjectDraft::new(PDBS, budget));
     }
     all
 }

@@ -4,28 +4,28 @@ use serde_json::{Value, json};
 
 use super::json::{name, text};
 use super::pools::mco;
-use super::{Draft, Plan, pools};
+use super::{BuildContext, ObjectDraft, pools};
 use crate::store::resources::{MACHINEOSBUILDS, MACHINEOSCONFIGS};
 
 /// Where the images are pushed.
 const REGISTRY: &str = "registry.harbour.example/os";
 
 /// The images that run when the simulation starts.
-pub(super) fn drafts(plan: &mut Plan<'_>) -> Vec<Draft> {
+pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     let mut all = vec![];
     for pool in &plan.shape.add_ons.image_mode {
         let rendered = pools::initial_rendered(plan, pool);
         let mut config = os_config(pool);
         let mut build = os_build(&config, &rendered, &plan.ago(super::workloads::POD_AGE));
         succeed(&mut config, &mut build, &plan.ago(super::workloads::POD_AGE));
-        all.push(Draft::new(MACHINEOSCONFIGS, config));
-        all.push(Draft::new(MACHINEOSBUILDS, build));
+        all.push(ObjectDraft::new(MACHINEOSCONFIGS, config));
+        all.push(ObjectDraft::new(MACHINEOSBUILDS, build));
     }
     all
 }
 
 /// Lets a node of a pool run the pool's first image.
-pub(super) fn install(plan: &Plan<'_>, pool: &str, node: &mut Value) {
+pub(super) fn install(plan: &BuildContext<'_>, pool: &str, node: &mut Value) {
     if plan.shape.add_ons.image_mode.iter().any(|layered| layered == pool) {
         let image = image(&os_config(pool), &pools::initial_rendered(plan, pool));
         for key in ["currentImage", "desiredImage"] {

@@ -62,13 +62,13 @@ pub(crate) fn time(object: &Value, at: &str) -> Option<DateTime<Utc>> {
 
 /// What a condition says.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Said {
+pub(crate) struct ConditionValue {
     pub(crate) status: &'static str,
     pub(crate) reason: String,
     pub(crate) message: String,
 }
 
-impl Said {
+impl ConditionValue {
     /// `True`, `False` or `Unknown`, with its reason and message.
     pub(crate) fn new(status: &'static str, reason: impl Into<String>, message: impl Into<String>) -> Self {
         Self { status, reason: reason.into(), message: message.into() }
@@ -86,7 +86,7 @@ impl Said {
 }
 
 /// Sets a condition in `status.conditions`; the transition time moves only with the status.
-pub(crate) fn set_condition(object: &mut Value, kind: &str, said: &Said, now: DateTime<Utc>) {
+pub(crate) fn set_condition(object: &mut Value, kind: &str, reported: &ConditionValue, now: DateTime<Utc>) {
     if !object["status"]["conditions"].is_array() {
         object["status"]["conditions"] = json!([]);
     }
@@ -94,19 +94,19 @@ pub(crate) fn set_condition(object: &mut Value, kind: &str, said: &Said, now: Da
     let fresh = |since: &str| {
         let mut condition = Map::new();
         condition.insert("type".into(), json!(kind));
-        condition.insert("status".into(), json!(said.status));
+        condition.insert("status".into(), json!(reported.status));
         condition.insert("lastTransitionTime".into(), json!(since));
-        if !said.reason.is_empty() {
-            condition.insert("reason".into(), json!(said.reason));
+        if !reported.reason.is_empty() {
+            condition.insert("reason".into(), json!(reported.reason));
         }
-        if !said.message.is_empty() {
-            condition.insert("message".into(), json!(said.message));
+        if !reported.message.is_empty() {
+            condition.insert("message".into(), json!(reported.message));
         }
         Value::Object(condition)
     };
     match list.iter_mut().find(|c| c["type"] == kind) {
         Some(old) => {
-            let same = old["status"] == said.status;
+            let same = old["status"] == reported.status;
             let since = if same { text(old, "/lastTransitionTime").to_owned() } else { rfc3339(now) };
             *old = fresh(&since);
         }
@@ -168,10 +168,10 @@ mod tests {
     fn a_transition_time_moves_only_with_the_status() {
         let at = |s| DateTime::from_timestamp(s, 0).expect("a valid time");
         let mut object = json!({});
-        set_condition(&mut object, "Ready", &Said::yes(), at(0));
-        set_condition(&mut object, "Ready", &Said::new("True", "KubeletReady", "posting"), at(60));
+        set_condition(&mut object, "Ready", &ConditionValue::yes(), at(0));
+        set_condition(&mut object, "Ready", &ConditionValue::new("True", "KubeletReady", "posting"), at(60));
         assert_eq!(condition(&object, "Ready").map(|c| text(c, "/lastTransitionTime")), Some("1970-01-01T00:00:00Z"));
-        set_condition(&mut object, "Ready", &Said::no(), at(60));
+        set_condition(&mut object, "Ready", &ConditionValue::no(), at(60));
         assert_eq!(condition(&object, "Ready").map(|c| text(c, "/lastTransitionTime")), Some("1970-01-01T00:01:00Z"));
         drop_condition(&mut object, "Ready");
         assert!(condition(&object, "Ready").is_none());

@@ -2,9 +2,9 @@
 
 mod access;
 pub(crate) mod alerts;
-mod awkward;
 pub(crate) mod config;
 pub(crate) mod databases;
+mod drain_blockers;
 pub(crate) mod egress;
 pub mod graph;
 pub(crate) mod guards;
@@ -33,16 +33,16 @@ use serde_json::{Value, json};
 
 use crate::clock::rfc3339;
 use crate::rng::Rng;
-use crate::store::{ApiError, Resource, Store};
-use graph::{Release, UpdateGraph};
+use crate::store::{ApiError, ResourceType, Store};
+use graph::{SimGraph, SimRelease};
 pub(crate) use overlays::served_as;
 use shape::ClusterShape;
 use signers::ClientCa;
 
 /// An object before it is stored.
 #[derive(Clone, Debug)]
-pub(crate) struct Draft {
-    resource: Resource,
+pub(crate) struct ObjectDraft {
+    resource: ResourceType,
     object: Value,
     owner: Option<Owner>,
     age: TimeDelta,
@@ -51,14 +51,14 @@ pub(crate) struct Draft {
 /// The kind, namespace and name of the object that controls another one.
 type Owner = (&'static str, String, String);
 
-impl Draft {
+impl ObjectDraft {
     /// An object as old as the cluster.
-    pub(crate) fn new(resource: Resource, object: Value) -> Self {
+    pub(crate) fn new(resource: ResourceType, object: Value) -> Self {
         Self { resource, object, owner: None, age: CLUSTER_AGE }
     }
 
     /// The same object, controlled by another one that is drafted earlier.
-    pub(crate) fn owned_by(mut self, owner: &Resource, namespace: &str, name: &str) -> Self {
+    pub(crate) fn owned_by(mut self, owner: &ResourceType, namespace: &str, name: &str) -> Self {
         self.owner = Some((owner.kind, namespace.into(), name.into()));
         self
     }
@@ -80,10 +80,10 @@ impl Draft {
 pub(crate) const CLUSTER_AGE: TimeDelta = TimeDelta::days(115);
 
 /// What the builders share.
-pub(crate) struct Plan<'a> {
+pub(crate) struct BuildContext<'a> {
     pub(crate) shape: &'a ClusterShape,
-    pub(crate) graph: &'a UpdateGraph,
-    pub(crate) release: Release,
+    pub(crate) graph: &'a SimGraph,
+    pub(crate) release: SimRelease,
     pub(crate) now: DateTime<Utc>,
     pub(crate) rng: Rng,
     /// The infrastructure's name, a prefix of machine names.
@@ -92,12 +92,12 @@ pub(crate) struct Plan<'a> {
     suffixes: BTreeSet<String>,
 }
 
-impl<'a> Plan<'a> {
+impl<'a> BuildContext<'a> {
     /// The facts that follow from a shape; the installed release is invented when the graph does not know it.
-    pub(crate) fn new(shape: &'a ClusterShape, graph: &'a UpdateGraph, now: DateTime<Utc>) -> Self {
+    pub(crate) fn new(shape: &'a ClusterShape, graph: &'a SimGraph, now: DateTime<Utc>) -> Self {
         let mut rng = Rng::new(shape.seed).fork("world");
         let release = graph.release(&shape.version).cloned();
-        let release = release.unwrap_or_else(|| Release::unlisted(&shape.version));
+        let release = release.unwrap_or_else(|| SimRelease::unlisted(&shape.version));
         let infra = format!("harbour-{}", rng.suffix());
         Self { shape, graph, release, now, rng, infra, suffixes: BTreeSet::new() }
     }
@@ -124,9 +124,9 @@ impl<'a> Plan<'a> {
 }
 
 /// Stores every object of a cluster of this shape.
-pub(crate) fn populate(store: &Store, shape: &ClusterShape, graph: &UpdateGraph) -> Result<(), ApiError> {
+pub(crate) fn populate(store: &Store, shape: &ClusterShape, graph: &SimGraph) -> Result<(), ApiError> {
     let now = store.clock().now();
-    let mut plan = Plan::new(shape, graph, now);
+    let mut plan = BuildContext::new(shape, graph, now);
     let drafts = match &shape.kube_ovn {
         Some(kube_ovn) => crate::kube_ovn::objects::drafts(&mut plan, kube_ovn),
         None => openshift(&mut plan),
@@ -145,7 +145,7 @@ pub(crate) fn populate(store: &Store, shape: &ClusterShape, graph: &UpdateGraph)
     databases::install(store, shape)
 }
 
-fn openshift(plan: &mut Plan<'_>) -> Vec<Draft> {
+fn openshift(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     let mut drafts = config::namespaces(plan.shape.network);
     drafts.extend(version::drafts(plan));
     drafts.extend(config::drafts(plan));
@@ -162,19 +162,19 @@ fn openshift(plan: &mut Plan<'_>) -> Vec<Draft> {
 
 /// Lays the shape's own objects over the generated ones, where the controllers see it.
 pub(crate) fn overlay(store: &Store, shape: &ClusterShape) -> Result<(), ApiError> {
-    shape.objects.iter().try_for_each(|object| overlays::lay(store, object))
+    shape.objects.iter().try_for_each(|object| overlays::apply(store, object))
 }
 
 /// Stores an object as old as the cluster, for builders that need its uid.
-fn create_aged(store: &Store, resource: &Resource, object: Value) -> Result<Arc<Value>, ApiError> {
+fn create_aged(store: &Store, resource: &ResourceType, object: Value) -> Result<Arc<Value>, ApiError> {
     let stored = store.create(resource, object)?;
     let ns = Some(json::namespace(&stored)).filter(|ns| !ns.is_empty());
     let born = rfc3339(store.clock().now() - CLUSTER_AGE);
     store.modify(resource, ns, json::name(&stored), |object| object["metadata"]["creationTimestamp"] = json!(born))
 }
 
-fn write(store: &Store, draft: Draft, uids: &mut BTreeMap<Owner, Value>, now: DateTime<Utc>) -> Result<(), ApiError> {
-    let Draft { resource, mut object, owner, age } = draft;
+fn write(store: &Store, draft: ObjectDraft, uids: &mut BTreeMap<Owner, Value>, now: DateTime<Utc>) -> Result<(), ApiError> {
+    let ObjectDraft { resource, mut object, owner, age } = draft;
     if let Some(owner) = owner {
         let uid = uids.get(&owner).cloned().unwrap_or_default();
         object["metadata"]["ownerReferences"] = json!([owner_reference(&owner, &uid)]);

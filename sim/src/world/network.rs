@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::config::namespace;
-use super::shape::NetworkPlugin;
-use super::{Draft, Plan};
+use super::shape::CniPlugin;
+use super::{BuildContext, ObjectDraft};
 use crate::store::Store;
 use crate::store::resources::{CONFIGMAPS, NETWORKS_CONFIG, NETWORKS_OPERATOR};
 use crate::world::json::text;
@@ -19,77 +19,77 @@ pub(crate) const IN_PROGRESS: &str = "NetworkTypeMigrationInProgress";
 pub(crate) const PROBED_MTU: (&str, &str) = ("openshift-network-operator", "mtu");
 
 /// Bytes of each packet that a plugin's overlay takes.
-pub(crate) fn overhead(plugin: NetworkPlugin) -> u64 {
+pub(crate) fn overhead(plugin: CniPlugin) -> u64 {
     match plugin {
-        NetworkPlugin::Ovn => 100,
-        NetworkPlugin::Sdn => 50,
-        NetworkPlugin::Kuryr => 0,
+        CniPlugin::Ovn => 100,
+        CniPlugin::Sdn => 50,
+        CniPlugin::Kuryr => 0,
     }
 }
 
 /// The hosts' MTU in a cluster that was installed with this plugin.
-pub(crate) fn default_host_mtu(plugin: NetworkPlugin) -> u64 {
-    if plugin == NetworkPlugin::Kuryr { 1450 } else { 9001 }
+pub(crate) fn default_host_mtu(plugin: CniPlugin) -> u64 {
+    if plugin == CniPlugin::Kuryr { 1450 } else { 9001 }
 }
 
-pub(super) fn drafts(plan: &Plan<'_>) -> Vec<Draft> {
+pub(super) fn drafts(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
     let plugin = plan.shape.network;
     let probed = json!({ "metadata": { "namespace": PROBED_MTU.0, "name": PROBED_MTU.1 },
         "data": { "mtu": default_host_mtu(plugin).to_string() } });
-    let mut all = vec![config(plugin), operator(plugin), Draft::new(CONFIGMAPS, probed)];
-    if plugin != NetworkPlugin::default() {
+    let mut all = vec![config(plugin), operator(plugin), ObjectDraft::new(CONFIGMAPS, probed)];
+    if plugin != CniPlugin::default() {
         all.push(namespace(plugin.daemon_set().0));
     }
     all
 }
 
-fn config(plugin: NetworkPlugin) -> Draft {
+fn config(plugin: CniPlugin) -> ObjectDraft {
     let ranges = json!([{ "cidr": "10.128.0.0/14", "hostPrefix": 23 }]);
     let spec = json!({ "clusterNetwork": ranges, "serviceNetwork": ["172.30.0.0/16"], "networkType": plugin.name(),
         "externalIP": { "policy": {} } });
     let mtu = default_host_mtu(plugin) - overhead(plugin);
     let status = json!({ "clusterNetwork": ranges, "serviceNetwork": ["172.30.0.0/16"], "networkType": plugin.name(),
         "clusterNetworkMTU": mtu });
-    Draft::new(NETWORKS_CONFIG, json!({ "metadata": { "name": CLUSTER }, "spec": spec, "status": status }))
+    ObjectDraft::new(NETWORKS_CONFIG, json!({ "metadata": { "name": CLUSTER }, "spec": spec, "status": status }))
 }
 
-fn operator(plugin: NetworkPlugin) -> Draft {
+fn operator(plugin: CniPlugin) -> ObjectDraft {
     let mut default = json!({ "type": plugin.name() });
     match plugin {
-        NetworkPlugin::Ovn => {
+        CniPlugin::Ovn => {
             default["ovnKubernetesConfig"] = json!({ "mtu": 8901, "genevePort": 6081, "policyAuditConfig": {} });
         }
-        NetworkPlugin::Sdn => {
+        CniPlugin::Sdn => {
             default["openshiftSDNConfig"] = json!({ "mode": "NetworkPolicy", "mtu": 8951, "vxlanPort": 4789 });
         }
-        NetworkPlugin::Kuryr => {
+        CniPlugin::Kuryr => {
             default["kuryrConfig"] = json!({ "enablePortPoolsPrepopulation": false, "poolBatchPorts": 3, "poolMaxPorts": 0,
                 "poolMinPorts": 1, "mtu": 1450 });
         }
     }
     let spec = json!({ "clusterNetwork": [{ "cidr": "10.128.0.0/14", "hostPrefix": 23 }], "serviceNetwork": ["172.30.0.0/16"],
         "defaultNetwork": default, "managementState": "Managed", "logLevel": "Normal", "operatorLogLevel": "Normal" });
-    Draft::new(NETWORKS_OPERATOR, json!({ "metadata": { "name": CLUSTER }, "spec": spec }))
+    ObjectDraft::new(NETWORKS_OPERATOR, json!({ "metadata": { "name": CLUSTER }, "spec": spec }))
 }
 
 /// What connects the pods, and what the nodes are being prepared for, if a migration is under way.
 pub(crate) struct Network {
-    pub(crate) running: NetworkPlugin,
-    pub(crate) prepared: Option<NetworkPlugin>,
+    pub(crate) running: CniPlugin,
+    pub(crate) prepared: Option<CniPlugin>,
     routable_mtu: Option<u64>,
 }
 
 /// What the machine-config operator renders into every pool for the network.
 #[derive(Clone, Copy)]
-pub(crate) struct HostNetwork {
+pub(crate) struct NodeNetworkConfig {
     /// The argument of `configure-ovs.sh`.
-    pub(crate) plugin: NetworkPlugin,
+    pub(crate) plugin: CniPlugin,
     /// The MTU of routes to pods, during a migration that needs one.
     pub(crate) routable_mtu: Option<u64>,
 }
 
-impl From<NetworkPlugin> for HostNetwork {
-    fn from(plugin: NetworkPlugin) -> Self {
+impl From<CniPlugin> for NodeNetworkConfig {
+    fn from(plugin: CniPlugin) -> Self {
         Self { plugin, routable_mtu: None }
     }
 }
@@ -98,7 +98,7 @@ impl Network {
     /// As `status` of the configuration says; what is not there or not known is OVN-Kubernetes.
     pub(crate) fn read(store: &Store) -> Self {
         let config = store.get(&NETWORKS_CONFIG, None, CLUSTER);
-        let named = |at: &str| config.as_deref().and_then(|c: &Value| NetworkPlugin::named(text(c, at)));
+        let named = |at: &str| config.as_deref().and_then(|c: &Value| CniPlugin::named(text(c, at)));
         Self {
             running: named("/status/networkType").unwrap_or_default(),
             prepared: named("/status/migration/networkType"),
@@ -106,7 +106,7 @@ impl Network {
         }
     }
 
-    pub(crate) fn rendered(&self) -> HostNetwork {
-        HostNetwork { plugin: self.prepared.unwrap_or(self.running), routable_mtu: self.routable_mtu }
+    pub(crate) fn rendered(&self) -> NodeNetworkConfig {
+        NodeNetworkConfig { plugin: self.prepared.unwrap_or(self.running), routable_mtu: self.routable_mtu }
     }
 }

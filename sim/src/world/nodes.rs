@@ -3,11 +3,11 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use super::graph::Release;
-use super::json::{Said, set_condition};
+use super::graph::SimRelease;
+use super::json::{ConditionValue, set_condition};
 use super::pools::mco;
 use super::shape::{ARBITER, ClusterShape, NodeSize};
-use super::{Draft, Plan, pools};
+use super::{BuildContext, ObjectDraft, pools};
 use crate::clock::rfc3339;
 use crate::rng::Rng;
 use crate::store::resources::{MACHINEHEALTHCHECKS, MACHINES, MACHINESETS, NODEHEALTHCHECKS, NODES};
@@ -29,7 +29,7 @@ pub(crate) struct NodePlan<'a> {
     pub(crate) index: usize,
     pub(crate) machine: &'a str,
     pub(crate) config: &'a str,
-    pub(crate) release: &'a Release,
+    pub(crate) release: &'a SimRelease,
     pub(crate) now: DateTime<Utc>,
     pub(crate) shape: &'a ClusterShape,
 }
@@ -44,7 +44,7 @@ pub(crate) fn machine_set(infra: &str, pool: &str, zone: &str) -> String {
     format!("{infra}-{pool}-{zone}")
 }
 
-pub(super) fn drafts(plan: &mut Plan<'_>) -> Vec<Draft> {
+pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     let mut all = vec![];
     let master = std::iter::once(("master".to_owned(), plan.shape.control_plane));
     let pools: Vec<(String, usize)> = master.chain(plan.shape.pools.iter().map(|p| (p.name.clone(), p.nodes))).collect();
@@ -66,13 +66,13 @@ pub(super) fn drafts(plan: &mut Plan<'_>) -> Vec<Draft> {
                 now: plan.now,
                 shape: plan.shape,
             };
-            let machine = Draft::new(MACHINES, machine_object(&node));
+            let machine = ObjectDraft::new(MACHINES, machine_object(&node));
             all.push(if pool == "master" { machine } else { machine.owned_by(&MACHINESETS, MACHINE_API, &set) });
             let mut object = node_object(&node, &mut plan.rng);
             super::image_mode::install(plan, &pool, &mut object);
             // The order in which nodes joined is the order in which they are updated.
             let joined = i64::try_from(index).unwrap_or(0) * 7;
-            all.push(Draft::new(NODES, object).aged(super::CLUSTER_AGE - TimeDelta::minutes(joined)));
+            all.push(ObjectDraft::new(NODES, object).aged(super::CLUSTER_AGE - TimeDelta::minutes(joined)));
         }
     }
     all.extend(super::windows::drafts(plan));
@@ -81,7 +81,7 @@ pub(super) fn drafts(plan: &mut Plan<'_>) -> Vec<Draft> {
     all
 }
 
-fn machine_sets(plan: &Plan<'_>, pool: &str, count: usize) -> Vec<Draft> {
+fn machine_sets(plan: &BuildContext<'_>, pool: &str, count: usize) -> Vec<ObjectDraft> {
     if pool == "master" {
         return vec![];
     }
@@ -89,7 +89,7 @@ fn machine_sets(plan: &Plan<'_>, pool: &str, count: usize) -> Vec<Draft> {
         let replicas = (0..count).filter(|i| i % ZONES.len() == position).count();
         let name = machine_set(&plan.infra, pool, zone);
         let labels = json!({ "machine.openshift.io/cluster-api-machineset": name });
-        Draft::new(
+        ObjectDraft::new(
             MACHINESETS,
             json!({
                 "metadata": { "name": name, "namespace": MACHINE_API,
@@ -185,7 +185,7 @@ pub(crate) fn allocatable(size: NodeSize) -> Value {
 }
 
 /// Makes a node run the kubelet and the operating system of a release.
-pub(crate) fn install(node: &mut Value, release: &Release) {
+pub(crate) fn install(node: &mut Value, release: &SimRelease) {
     let info = &mut node["status"]["nodeInfo"];
     info["kubeletVersion"] = json!(release.kubelet());
     info["kubeProxyVersion"] = json!(release.kubelet());
@@ -199,9 +199,9 @@ pub(crate) fn kubelet_conditions(node: &mut Value, now: DateTime<Utc>) {
         ("DiskPressure", "KubeletHasNoDiskPressure", "kubelet has no disk pressure"),
         ("PIDPressure", "KubeletHasSufficientPID", "kubelet has sufficient PID available"),
     ] {
-        set_condition(node, kind, &Said::new("False", reason, message), now);
+        set_condition(node, kind, &ConditionValue::new("False", reason, message), now);
     }
-    set_condition(node, "Ready", &Said::new("True", "KubeletReady", "kubelet is posting ready status"), now);
+    set_condition(node, "Ready", &ConditionValue::new("True", "KubeletReady", "kubelet is posting ready status"), now);
     beat(node, now);
 }
 
@@ -243,15 +243,15 @@ fn address(pool: &str, index: usize) -> String {
     format!("10.0.{}.{}", usize::from(subnet) + index / 250, 4 + index % 250)
 }
 
-fn health_checks(plan: &Plan<'_>) -> Vec<Draft> {
-    let mut all: Vec<Draft> = plan.shape.node_health_checks.then(node_health_check).into_iter().collect();
+fn health_checks(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
+    let mut all: Vec<ObjectDraft> = plan.shape.node_health_checks.then(node_health_check).into_iter().collect();
     let Some(minutes) = plan.shape.health_check_minutes else { return all };
     let timeout = format!("{}s", minutes * 60);
-    let check = |name: &str, selector: Value, conditions: Value, most: &str, workers: usize| {
+    let check = |name: &str, selector: Value, conditions: Value, max: &str, workers: usize| {
         let spec =
-            json!({ "selector": selector, "unhealthyConditions": conditions, "maxUnhealthy": most, "nodeStartupTimeout": "10m" });
+            json!({ "selector": selector, "unhealthyConditions": conditions, "maxUnhealthy": max, "nodeStartupTimeout": "10m" });
         let status = json!({ "expectedMachines": workers, "currentHealthy": workers, "remediationsAllowed": workers });
-        Draft::new(
+        ObjectDraft::new(
             MACHINEHEALTHCHECKS,
             json!({ "metadata": { "name": name, "namespace": MACHINE_API }, "spec": spec, "status": status }),
         )
@@ -272,7 +272,7 @@ fn health_checks(plan: &Plan<'_>) -> Vec<Draft> {
     all
 }
 
-fn node_health_check() -> Draft {
+fn node_health_check() -> ObjectDraft {
     let workers = json!({ "matchExpressions": [{ "key": "node-role.kubernetes.io/worker", "operator": "Exists" },
         { "key": "node-role.kubernetes.io/master", "operator": "DoesNotExist" }] });
     let unready = ["False", "Unknown"].map(|status| json!({ "type": "Ready", "status": status, "duration": "300s" }));
@@ -280,7 +280,7 @@ fn node_health_check() -> Draft {
         "namespace": "openshift-workload-availability", "name": "self-node-remediation-automatic-strategy-template" });
     let spec =
         json!({ "selector": workers, "unhealthyConditions": unready, "minHealthy": "51%", "remediationTemplate": template });
-    Draft::new(
+    ObjectDraft::new(
         NODEHEALTHCHECKS,
         json!({ "metadata": { "name": "worker-nodes" }, "spec": spec, "status": { "phase": "Enabled" } }),
     )

@@ -9,7 +9,7 @@ use crate::store::resources::CLUSTEROPERATORS;
 
 /// One cluster operator of the payload.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Operator {
+pub(crate) struct PayloadOperator {
     /// The ClusterOperator's name.
     pub(crate) name: &'static str,
     /// The run level: operators of one level update together, after all lower levels.
@@ -24,19 +24,25 @@ pub(crate) struct Operator {
     pub(crate) config: &'static str,
 }
 
-const fn op(name: &'static str, level: u8, pace: f64, namespaces: &'static [&'static str], config: &'static str) -> Operator {
-    Operator { name, level, pace, operands: &[], namespaces, config }
+const fn op(
+    name: &'static str,
+    level: u8,
+    pace: f64,
+    namespaces: &'static [&'static str],
+    config: &'static str,
+) -> PayloadOperator {
+    PayloadOperator { name, level, pace, operands: &[], namespaces, config }
 }
 
-const fn with(operator: Operator, operands: &'static [&'static str]) -> Operator {
-    Operator { operands, ..operator }
+const fn with(operator: PayloadOperator, operands: &'static [&'static str]) -> PayloadOperator {
+    PayloadOperator { operands, ..operator }
 }
 
 /// The operator that updates nodes, last of all.
 pub(crate) const MACHINE_CONFIG: &str = "machine-config";
 
 /// All of them, in the order of `oc get clusteroperators`.
-pub(crate) const OPERATORS: [Operator; 33] = [
+pub(crate) const OPERATORS: [PayloadOperator; 33] = [
     with(
         op("authentication", 50, 0.9, &["openshift-authentication", "openshift-authentication-operator"], "authentications"),
         &["oauth-apiserver"],
@@ -125,7 +131,7 @@ pub(crate) fn ordinal_of(store: &Store, operator: &str) -> u64 {
     versions.filter(|v| v["name"] == "operator").map(|v| ordinal(&parse(text(v, "/version")))).next().unwrap_or(0)
 }
 
-impl Operator {
+impl PayloadOperator {
     /// The operator of this name.
     pub(crate) fn named(name: &str) -> Option<&'static Self> {
         OPERATORS.iter().find(|o| o.name == name)

@@ -4,10 +4,10 @@ use serde_json::{Value, json};
 
 use super::json::{name, namespace, text};
 use crate::store::resources::{self, NAMESPACES};
-use crate::store::{ApiError, Resource, Store};
+use crate::store::{ApiError, ResourceType, Store};
 
 /// Merges an object into the stored one of its kind and name (RFC 7386), or stores it if there is none; its namespace comes with it.
-pub(super) fn lay(store: &Store, object: &Value) -> Result<(), ApiError> {
+pub(super) fn apply(store: &Store, object: &Value) -> Result<(), ApiError> {
     let (version, kind) = (text(object, "/apiVersion"), text(object, "/kind"));
     let resource = served_as(version, kind).ok_or_else(|| {
         ApiError::bad_request(format!(
@@ -26,7 +26,7 @@ pub(super) fn lay(store: &Store, object: &Value) -> Result<(), ApiError> {
 }
 
 /// The resource under which a kind is served.
-pub(crate) fn served_as(api_version: &str, kind: &str) -> Option<&'static Resource> {
+pub(crate) fn served_as(api_version: &str, kind: &str) -> Option<&'static ResourceType> {
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
     resources::ALL.iter().find(|r| r.kind == kind && r.group == group && r.version == version).copied()
 }

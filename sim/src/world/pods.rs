@@ -5,9 +5,9 @@ use super::shape::ARBITER;
 use super::workloads::{
     STATIC_PODS, daemon_pod, daemon_set, daemons, deployment_drafts, nodes_by_role, role_runs_on, static_pod, workloads,
 };
-use super::{Draft, Plan, awkward, guards};
+use super::{BuildContext, ObjectDraft, drain_blockers, guards};
 
-pub(super) fn drafts(plan: &mut Plan<'_>) -> Vec<Draft> {
+pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     let nodes = nodes_by_role(plan);
     let compact = plan.shape.workers() == 0;
     let mut all = vec![];
@@ -35,7 +35,7 @@ pub(super) fn drafts(plan: &mut Plan<'_>) -> Vec<Draft> {
     }
     let homes: Vec<&String> =
         nodes.iter().filter(|(role, _)| role_runs_on("worker", role, compact)).flat_map(|(_, n)| n).collect();
-    all.extend(awkward::drafts(plan, &homes));
+    all.extend(drain_blockers::drafts(plan, &homes));
     // Several applications share a namespace.
     let mut seen = std::collections::BTreeSet::new();
     all.retain(|d| d.resource != crate::store::resources::NAMESPACES || seen.insert(super::json::name(&d.object).to_owned()));

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::graph::Release;
-use super::json::{Said, name, selects, set_condition, text};
-use super::network::HostNetwork;
-use super::shape::{ARBITER, NetworkPlugin, PoolShape};
-use super::{Draft, Plan};
+use super::graph::SimRelease;
+use super::json::{ConditionValue, name, selects, set_condition, text};
+use super::network::NodeNetworkConfig;
+use super::shape::{ARBITER, CniPlugin, PoolShape};
+use super::{BuildContext, ObjectDraft};
 use crate::store::resources::{MACHINECONFIGPOOLS, MACHINECONFIGS};
 
 /// Prefix of the machine-config operator's annotations.
@@ -30,27 +30,27 @@ const MTU_UNIT: &str = "mtu-migration.service";
 /// The annotation that tells the release a rendered config was made from.
 pub(crate) const RELEASE: &str = "machineconfiguration.openshift.io/release-image-version";
 
-pub(super) fn drafts(plan: &mut Plan<'_>) -> Vec<Draft> {
-    let mut all: Vec<Draft> =
-        roles(plan).iter().flat_map(|role| sources(role)).map(|mc| Draft::new(MACHINECONFIGS, mc)).collect();
+pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
+    let mut all: Vec<ObjectDraft> =
+        roles(plan).iter().flat_map(|role| sources(role)).map(|mc| ObjectDraft::new(MACHINECONFIGS, mc)).collect();
     let sources: Vec<Value> = all.iter().map(|d| d.object.clone()).collect();
     let master = PoolShape::new("master", plan.shape.control_plane);
     for pool in std::iter::once(&master).chain(&plan.shape.pools) {
         let object = pool_object(plan, pool, &sources);
         let rendered = rendered_object(&object, &sources, &plan.release, plan.shape.network.into());
-        all.push(Draft::new(MACHINECONFIGPOOLS, object));
-        all.push(Draft::new(MACHINECONFIGS, rendered).owned_by(&MACHINECONFIGPOOLS, "", &pool.name));
+        all.push(ObjectDraft::new(MACHINECONFIGPOOLS, object));
+        all.push(ObjectDraft::new(MACHINECONFIGS, rendered).owned_by(&MACHINECONFIGPOOLS, "", &pool.name));
     }
     all
 }
 
 /// The config that a pool's nodes run when the simulation starts.
-pub(super) fn initial_rendered(plan: &Plan<'_>, pool: &str) -> String {
+pub(super) fn initial_rendered(plan: &BuildContext<'_>, pool: &str) -> String {
     let sources: Vec<Value> = roles(plan).iter().flat_map(|role| sources(role)).collect();
     rendered_name(pool, &selected(&selector(pool), sources.iter()), &plan.release, plan.shape.network.into())
 }
 
-fn roles(plan: &Plan<'_>) -> Vec<String> {
+fn roles(plan: &BuildContext<'_>) -> Vec<String> {
     let custom = plan.shape.pools.iter().map(|p| p.name.clone()).filter(|p| p != "worker");
     ["master".to_owned(), "worker".to_owned()].into_iter().chain(custom).collect()
 }
@@ -97,10 +97,10 @@ pub(crate) fn selected<'a>(selector: &Value, all: impl Iterator<Item = &'a Value
 }
 
 /// The name of what a pool renders: a digest over its sources and the release's own templates.
-pub(crate) fn rendered_name(pool: &str, sources: &[&Value], release: &Release, network: HostNetwork) -> String {
+pub(crate) fn rendered_name(pool: &str, sources: &[&Value], release: &SimRelease, network: NodeNetworkConfig) -> String {
     let mut hasher = blake3::Hasher::new();
     hasher.update(release.version.as_bytes());
-    if network.plugin != NetworkPlugin::default() {
+    if network.plugin != CniPlugin::default() {
         hasher.update(network.plugin.name().as_bytes());
     }
     if let Some(mtu) = network.routable_mtu {
@@ -116,8 +116,8 @@ pub(crate) fn rendered_name(pool: &str, sources: &[&Value], release: &Release, n
 pub(crate) fn rendered_object<'a>(
     pool: &Value,
     all: impl IntoIterator<Item = &'a Value>,
-    release: &Release,
-    network: HostNetwork,
+    release: &SimRelease,
+    network: NodeNetworkConfig,
 ) -> Value {
     let sources = selected(&pool["spec"]["machineConfigSelector"], all.into_iter());
     let files: Vec<&Value> =
@@ -139,11 +139,11 @@ pub(crate) fn rendered_object<'a>(
 }
 
 /// The version of a release's machine-config controller: a commit.
-pub(crate) fn controller_version(release: &Release) -> String {
+pub(crate) fn controller_version(release: &SimRelease) -> String {
     blake3::hash(release.version.as_bytes()).to_hex()[..40].to_owned()
 }
 
-fn units(network: HostNetwork) -> Vec<Value> {
+fn units(network: NodeNetworkConfig) -> Vec<Value> {
     let unit = |name: &str, contents: String| json!({ "name": name, "enabled": true, "contents": contents });
     let mut all = vec![unit("ovs-configuration.service", ovs_configuration(network.plugin))];
     all.extend(network.routable_mtu.map(|mtu| {
@@ -158,7 +158,7 @@ pub(crate) fn has_routable_mtu(rendered: &Value) -> bool {
 }
 
 /// The unit that makes the host's bridges before the kubelet starts.
-fn ovs_configuration(plugin: NetworkPlugin) -> String {
+fn ovs_configuration(plugin: CniPlugin) -> String {
     format!(
         "[Unit]\nBefore=kubelet.service\n[Service]\nType=oneshot\nExecStart={CONFIGURE_OVS} {}\n\
          [Install]\nWantedBy=network-online.target\n",
@@ -167,11 +167,11 @@ fn ovs_configuration(plugin: NetworkPlugin) -> String {
 }
 
 /// The plugin that a rendered config prepares its nodes for.
-pub(crate) fn prepared_for(rendered: &Value) -> Option<NetworkPlugin> {
+pub(crate) fn prepared_for(rendered: &Value) -> Option<CniPlugin> {
     let units = rendered.pointer("/spec/config/systemd/units")?.as_array()?;
     let unit = units.iter().find(|unit| unit["name"] == "ovs-configuration.service")?;
     let words = text(unit, "/contents").split_once(CONFIGURE_OVS)?.1;
-    NetworkPlugin::named(words.split_whitespace().next()?)
+    CniPlugin::named(words.split_whitespace().next()?)
 }
 
 /// `spec.configuration` of a pool for what it renders.
@@ -181,7 +181,7 @@ pub(crate) fn configuration(rendered: &Value, sources: &[&Value]) -> Value {
     json!({ "name": name(rendered), "source": sources.iter().map(source).collect::<Vec<_>>() })
 }
 
-fn pool_object(plan: &Plan<'_>, shape: &PoolShape, sources: &[Value]) -> Value {
+fn pool_object(plan: &BuildContext<'_>, shape: &PoolShape, sources: &[Value]) -> Value {
     let pool = shape.name.as_str();
     let chosen = selected(&selector(pool), sources.iter());
     let rendered = rendered_name(pool, &chosen, &plan.release, plan.shape.network.into());
@@ -216,11 +216,11 @@ fn pool_object(plan: &Plan<'_>, shape: &PoolShape, sources: &[Value]) -> Value {
     }
     let since = plan.now - super::CLUSTER_AGE;
     for kind in ["RenderDegraded", "NodeDegraded", "Degraded"] {
-        set_condition(&mut object, kind, &Said::no(), since);
+        set_condition(&mut object, kind, &ConditionValue::no(), since);
     }
-    let updated = Said::new("True", "", format!("All nodes are updated with MachineConfig {rendered}"));
+    let updated = ConditionValue::new("True", "", format!("All nodes are updated with MachineConfig {rendered}"));
     set_condition(&mut object, "Updated", &updated, since);
-    set_condition(&mut object, "Updating", &Said::no(), since);
+    set_condition(&mut object, "Updating", &ConditionValue::no(), since);
     spell_out_conditions(&mut object);
     object
 }

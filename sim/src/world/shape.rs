@@ -6,12 +6,12 @@ mod parts;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::graph::{UpdateGraph, kubernetes, name_of, ordinal, parse};
-use super::snapshot::Snapshot;
+use super::graph::{SimGraph, kubernetes, name_of, ordinal, parse};
+use super::snapshot::SnapshotFile;
 use crate::kube_ovn::shape::KubeOvnShape;
 use crate::kuryr::KuryrShape;
 pub use add_ons::AddOns;
-pub use parts::{AlertShape, Credentials, CredentialsMode, Extra, Mirror, NetworkPlugin, NodeSize, Platform, PodRequests};
+pub use parts::{AlertShape, CcoMode, CniPlugin, CredentialsShape, Extra, MirrorShape, NodeSize, Platform, PodRequests};
 
 /// The size, versions and peculiarities of a simulated cluster; together with the scenario it decides everything that happens.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -58,9 +58,9 @@ pub struct ClusterShape {
     /// Uses of APIs that a later release removes.
     pub removed_apis: Vec<RemovedApi>,
     /// Operators installed by OLM.
-    pub installed_operators: Vec<InstalledOperator>,
+    pub installed_operators: Vec<OperatorShape>,
     /// Cluster operators that forbid a minor update from the start.
-    pub not_upgradeable: Vec<Objection>,
+    pub not_upgradeable: Vec<NotUpgradeableShape>,
     /// Whether somebody took an object out of the hands of the version operator.
     pub overrides: bool,
     /// What it has beside the usual.
@@ -69,7 +69,7 @@ pub struct ClusterShape {
     /// What it runs on.
     pub platform: Platform,
     /// What connects its pods.
-    pub network: NetworkPlugin,
+    pub network: CniPlugin,
     /// Whether namespaces have egress IPs, egress firewalls and multicast, where the network has anything like it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub egress: bool,
@@ -77,12 +77,12 @@ pub struct ClusterShape {
     #[serde(skip_serializing_if = "KuryrShape::is_default")]
     pub kuryr: KuryrShape,
     /// Where components get their cloud credentials from.
-    pub credentials: Credentials,
+    pub credentials: CredentialsShape,
     /// Whether nothing beyond the cluster's own network can be reached: no update service but `spec.upstream`, no signatures but
     /// those in ConfigMaps.
     pub disconnected: bool,
     /// Where images are pulled from instead.
-    pub mirrors: Vec<Mirror>,
+    pub mirrors: Vec<MirrorShape>,
     /// Alerts that fire for reasons of their own.
     pub alerts: Vec<AlertShape>,
     /// Whether the API goes away for a moment whenever a control-plane node reboots; with a single one it always does.
@@ -93,7 +93,7 @@ pub struct ClusterShape {
     /// How long things take.
     pub timing: Timing,
     /// What the update service knows; none derives an EUS-to-EUS graph from `version`.
-    pub graph: Option<UpdateGraph>,
+    pub graph: Option<SimGraph>,
     /// Objects laid over the generated ones: merged into the one of the same kind and name, else added.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub objects: Vec<serde_json::Value>,
@@ -102,7 +102,7 @@ pub struct ClusterShape {
     pub kube_ovn: Option<KubeOvnShape>,
     /// The real cluster whose nodes, machines and workloads it has, instead of generated ones.
     #[serde(skip)]
-    pub copied: Option<std::sync::Arc<Snapshot>>,
+    pub copied: Option<std::sync::Arc<SnapshotFile>>,
 }
 
 /// One machine config pool.
@@ -150,7 +150,7 @@ pub struct RemovedApi {
 /// An operator that OLM installed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct InstalledOperator {
+pub struct OperatorShape {
     /// The ClusterServiceVersion's name.
     pub name: String,
     /// Its namespace.
@@ -162,7 +162,7 @@ pub struct InstalledOperator {
 /// Why a cluster operator forbids a minor update.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Objection {
+pub struct NotUpgradeableShape {
     /// The cluster operator.
     pub operator: String,
     /// The reason of its `Upgradeable` condition.
@@ -221,7 +221,7 @@ impl Default for ClusterShape {
                 requests: 12,
                 user: "system:serviceaccount:shop-0:traffic-shaper".into(),
             }],
-            installed_operators: vec![InstalledOperator {
+            installed_operators: vec![OperatorShape {
                 name: "elasticsearch-operator.v5.8.15".into(),
                 namespace: "openshift-operators-redhat".into(),
                 max_openshift: Some("4.18".into()),
@@ -230,10 +230,10 @@ impl Default for ClusterShape {
             overrides: false,
             extras: vec![],
             platform: Platform::default(),
-            network: NetworkPlugin::default(),
+            network: CniPlugin::default(),
             egress: false,
             kuryr: KuryrShape::default(),
-            credentials: Credentials::default(),
+            credentials: CredentialsShape::default(),
             disconnected: false,
             mirrors: vec![],
             alerts: vec![],
@@ -386,7 +386,7 @@ impl ClusterShape {
 
     /// Makes it a cluster that Kuryr can connect: on OpenStack, and of a release that still has it.
     pub fn suit_kuryr(&mut self) {
-        self.network = NetworkPlugin::Kuryr;
+        self.network = CniPlugin::Kuryr;
         self.platform = Platform::OpenStack;
         let version = super::graph::parse(&self.version);
         if version.minor > LAST_WITH_KURYR {
@@ -396,8 +396,8 @@ impl ClusterShape {
     }
 
     /// What the update service knows.
-    pub fn update_graph(&self) -> UpdateGraph {
-        let graph = self.graph.clone().unwrap_or_else(|| UpdateGraph::eus(&self.version));
+    pub fn update_graph(&self) -> SimGraph {
+        let graph = self.graph.clone().unwrap_or_else(|| SimGraph::eus(&self.version));
         if self.has(Extra::MultiArch) { graph.for_payload(true) } else { graph }
     }
 

@@ -19,19 +19,19 @@ pub(crate) struct Signer {
     /// The days that the first certificate lives.
     first_days: i64,
     /// What holds for later ones, by the minor release since which it does.
-    terms: &'static [Terms],
+    terms: &'static [CertificateLifetime],
 }
 
 /// The days that a certificate lives, and after how many it is replaced.
 #[derive(Clone, Copy)]
-struct Terms {
+struct CertificateLifetime {
     since: u64,
     days: i64,
     refresh_days: i64,
 }
 
-const fn terms(since: u64, days: i64, refresh_days: i64) -> Terms {
-    Terms { since, days, refresh_days }
+const fn terms(since: u64, days: i64, refresh_days: i64) -> CertificateLifetime {
+    CertificateLifetime { since, days, refresh_days }
 }
 
 /// The signer that kubelets trust the API server by.
@@ -69,7 +69,7 @@ pub(crate) const SIGNERS: [Signer; 7] = [
 ];
 
 impl Signer {
-    fn terms(&self, ordinal: u64) -> Option<Terms> {
+    fn terms(&self, ordinal: u64) -> Option<CertificateLifetime> {
         self.terms.iter().rev().find(|terms| terms.since <= ordinal).copied()
     }
 

@@ -3,11 +3,11 @@
 use chrono::TimeDelta;
 use serde_json::{Value, json};
 
-use super::graph::Release;
-use super::json::{Said, set_condition};
-use super::operators::{OPERATORS, Operator};
+use super::graph::SimRelease;
+use super::json::{ConditionValue, set_condition};
+use super::operators::{OPERATORS, PayloadOperator};
 use super::shape::Extra;
-use super::{CLUSTER_AGE, Draft, Plan};
+use super::{BuildContext, CLUSTER_AGE, ObjectDraft};
 use crate::controllers::backup;
 use crate::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS};
 
@@ -16,14 +16,14 @@ const RELEASE_AGE: TimeDelta = TimeDelta::days(38);
 /// The revision of static pods when the simulation starts.
 pub(crate) const STATIC_REVISION: u64 = 11;
 
-pub(super) fn drafts(plan: &mut Plan<'_>) -> Vec<Draft> {
-    let version = Draft::new(CLUSTERVERSIONS, cluster_version(plan));
-    let operators = OPERATORS.iter().map(|op| Draft::new(CLUSTEROPERATORS, cluster_operator(plan, op)));
-    let foreign = plan.shape.has(Extra::Aro).then(|| Draft::new(CLUSTEROPERATORS, aro(plan)));
+pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
+    let version = ObjectDraft::new(CLUSTERVERSIONS, cluster_version(plan));
+    let operators = OPERATORS.iter().map(|op| ObjectDraft::new(CLUSTEROPERATORS, cluster_operator(plan, op)));
+    let foreign = plan.shape.has(Extra::Aro).then(|| ObjectDraft::new(CLUSTEROPERATORS, aro(plan)));
     std::iter::once(version).chain(operators.map(|d| d.owned_by(&CLUSTERVERSIONS, "", "version"))).chain(foreign).collect()
 }
 
-fn cluster_version(plan: &mut Plan<'_>) -> Value {
+fn cluster_version(plan: &mut BuildContext<'_>) -> Value {
     let channel = plan.shape.channel.clone();
     let seeded = plan.rng.uuid().to_string();
     let mut spec = json!({ "channel": channel, "clusterID": plan.shape.cluster_id.clone().unwrap_or(seeded) });
@@ -36,7 +36,7 @@ fn cluster_version(plan: &mut Plan<'_>) -> Value {
         "status": {
             "availableUpdates": null,
             "capabilities": { "enabledCapabilities": CAPABILITIES, "knownCapabilities": CAPABILITIES },
-            "desired": plan.release.told_by(plan.release.ordinal()),
+            "desired": plan.release.reported_by(plan.release.ordinal()),
             "history": history(plan),
             "observedGeneration": 1,
             "versionHash": version_hash(&plan.release),
@@ -45,26 +45,30 @@ fn cluster_version(plan: &mut Plan<'_>) -> Value {
     let version = &plan.release.version;
     let installed = plan.now - CLUSTER_AGE;
     let applied = plan.now - RELEASE_AGE;
-    for (kind, said, since) in [
-        ("ImplicitlyEnabledCapabilities", Said::new("False", "AsExpected", "Capabilities match configured spec"), installed),
-        ("ReleaseAccepted", Said::new("True", "PayloadLoaded", payload_loaded(&plan.release)), applied),
-        ("Available", Said::new("True", "", format!("Done applying {version}")), installed),
-        ("Failing", Said::no(), installed),
-        ("Progressing", Said::new("False", "", format!("Cluster version is {version}")), applied),
+    for (kind, reported, since) in [
+        (
+            "ImplicitlyEnabledCapabilities",
+            ConditionValue::new("False", "AsExpected", "Capabilities match configured spec"),
+            installed,
+        ),
+        ("ReleaseAccepted", ConditionValue::new("True", "PayloadLoaded", payload_loaded(&plan.release)), applied),
+        ("Available", ConditionValue::new("True", "", format!("Done applying {version}")), installed),
+        ("Failing", ConditionValue::no(), installed),
+        ("Progressing", ConditionValue::new("False", "", format!("Cluster version is {version}")), applied),
     ] {
-        set_condition(&mut object, kind, &said, since);
+        set_condition(&mut object, kind, &reported, since);
     }
     object
 }
 
 /// The message of ReleaseAccepted once a release is loaded.
-pub(crate) fn payload_loaded(release: &Release) -> String {
+pub(crate) fn payload_loaded(release: &SimRelease) -> String {
     let (version, image, architecture) = (&release.version, release.image(), release.architecture());
     format!("Payload loaded version=\"{version}\" image=\"{image}\" architecture=\"{architecture}\"")
 }
 
 /// `status.versionHash`.
-pub(crate) fn version_hash(release: &Release) -> String {
+pub(crate) fn version_hash(release: &SimRelease) -> String {
     let hash = blake3::hash(release.image().as_bytes()).to_hex();
     format!("{}=", &hash[..11])
 }
@@ -86,8 +90,8 @@ const CAPABILITIES: [&str; 14] = [
     "marketplace",
 ];
 
-fn history(plan: &Plan<'_>) -> Value {
-    let entry = |release: &Release, age: TimeDelta, verified: bool| {
+fn history(plan: &BuildContext<'_>) -> Value {
+    let entry = |release: &SimRelease, age: TimeDelta, verified: bool| {
         json!({ "state": "Completed", "startedTime": plan.ago(age), "completionTime": plan.ago(age - TimeDelta::minutes(64)),
             "version": release.version, "image": release.image(), "verified": verified })
     };
@@ -102,16 +106,16 @@ fn history(plan: &Plan<'_>) -> Value {
 }
 
 /// The operator of Azure Red Hat OpenShift: none of the release's, and at no time of its version.
-fn aro(plan: &Plan<'_>) -> Value {
+fn aro(plan: &BuildContext<'_>) -> Value {
     let commit = &blake3::hash(b"aro").to_hex()[..7];
     let mut object = json!({ "metadata": { "name": "aro" }, "spec": {}, "status": { "versions": [{ "name": "operator", "version": commit }] } });
     for (kind, status) in [("Available", "True"), ("Progressing", "False"), ("Degraded", "False")] {
-        set_condition(&mut object, kind, &Said::new(status, "AsExpected", ""), plan.now - CLUSTER_AGE);
+        set_condition(&mut object, kind, &ConditionValue::new(status, "AsExpected", ""), plan.now - CLUSTER_AGE);
     }
     object
 }
 
-fn cluster_operator(plan: &Plan<'_>, op: &Operator) -> Value {
+fn cluster_operator(plan: &BuildContext<'_>, op: &PayloadOperator) -> Value {
     let version = &plan.release.version;
     let [available, progressing, degraded] = op.healthy(version, plan.shape.control_plane, STATIC_REVISION);
     let mut object = json!({
@@ -129,16 +133,16 @@ fn cluster_operator(plan: &Plan<'_>, op: &Operator) -> Value {
     });
     let objection = plan.shape.not_upgradeable.iter().find(|o| o.operator == op.name);
     let upgradeable = match objection {
-        Some(o) => Said::new("False", &o.reason, &o.message),
-        None => Said::new("True", "AsExpected", "All is well"),
+        Some(o) => ConditionValue::new("False", &o.reason, &o.message),
+        None => ConditionValue::new("True", "AsExpected", "All is well"),
     };
-    for (kind, said) in [
-        ("Degraded", Said::new("False", "AsExpected", degraded)),
-        ("Progressing", Said::new("False", "AsExpected", progressing)),
-        ("Available", Said::new("True", "AsExpected", available)),
+    for (kind, reported) in [
+        ("Degraded", ConditionValue::new("False", "AsExpected", degraded)),
+        ("Progressing", ConditionValue::new("False", "AsExpected", progressing)),
+        ("Available", ConditionValue::new("True", "AsExpected", available)),
         ("Upgradeable", upgradeable),
     ] {
-        set_condition(&mut object, kind, &said, plan.now - RELEASE_AGE);
+        set_condition(&mut object, kind, &reported, plan.now - RELEASE_AGE);
     }
     if op.name == "etcd" && plan.release.ordinal() <= backup::LAST {
         set_condition(&mut object, backup::CONDITION, &backup::not_asked_yet(), plan.now - RELEASE_AGE);

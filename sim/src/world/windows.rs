@@ -4,14 +4,14 @@ use serde_json::json;
 
 use super::nodes::{capacity, kubelet_conditions, zone};
 use super::placement::OS;
-use super::{Draft, Plan};
+use super::{BuildContext, ObjectDraft};
 use crate::store::resources::NODES;
 
-pub(super) fn drafts(plan: &mut Plan<'_>) -> Vec<Draft> {
+pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     (0..plan.shape.add_ons.windows_nodes).map(|index| node(plan, index)).collect()
 }
 
-fn node(plan: &mut Plan<'_>, index: usize) -> Draft {
+fn node(plan: &mut BuildContext<'_>, index: usize) -> ObjectDraft {
     let name = format!("win-{index}");
     let kubelet = plan.release.kubelet();
     let version = kubelet.split('+').next().unwrap_or_default();
@@ -33,5 +33,5 @@ fn node(plan: &mut Plan<'_>, index: usize) -> Draft {
         },
     });
     kubelet_conditions(&mut object, plan.now);
-    Draft::new(NODES, object)
+    ObjectDraft::new(NODES, object)
 }

@@ -3,9 +3,8 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use super::config::namespace;
-use super::shape::{ARBITER, NetworkPlugin, PodRequests};
-use super::{Draft, Plan};
+use super::shape::{ARBITER, CniPlugin, PodRequests};
+use super::{BuildContext, ObjectDraft};
 use crate::clock::rfc3339;
 use crate::store::resources::{DAEMONSETS, DEPLOYMENTS, PDBS, PODS, REPLICASETS};
 
@@ -19,7 +18,7 @@ const DAEMONS: [(&str, &str); 5] = [
 ];
 
 /// All daemon sets of a platform with this network.
-pub(super) fn daemons(plugin: NetworkPlugin) -> impl Iterator<Item = (&'static str, &'static str)> {
+pub(super) fn daemons(plugin: CniPlugin) -> impl Iterator<Item = (&'static str, &'static str)> {
     DAEMONS.into_iter().chain([plugin.daemon_set()])
 }
 
@@ -32,7 +31,7 @@ pub(crate) const STATIC_PODS: [(&str, &str); 4] = [
 ];
 
 /// A deployment with its budget.
-pub(crate) struct Workload {
+pub(crate) struct SimWorkload {
     pub(crate) namespace: String,
     pub(crate) name: String,
     pub(crate) replicas: usize,
@@ -52,18 +51,18 @@ pub(super) fn role_runs_on(wanted: &str, pool: &str, compact: bool) -> bool {
     wanted == pool || (wanted == "worker" && pool != ARBITER && (pool != "master" || compact))
 }
 
-pub(super) fn nodes_by_role(plan: &Plan<'_>) -> Vec<(String, Vec<String>)> {
+pub(super) fn nodes_by_role(plan: &BuildContext<'_>) -> Vec<(String, Vec<String>)> {
     let master = ("master".to_owned(), plan.shape.control_plane);
     let pools = std::iter::once(master).chain(plan.shape.pools.iter().map(|p| (p.name.clone(), p.nodes)));
     pools.map(|(pool, n)| (pool.clone(), (0..n).map(|i| format!("{pool}-{i}")).collect())).collect()
 }
 
-pub(super) fn workloads(plan: &Plan<'_>) -> Vec<Workload> {
+pub(super) fn workloads(plan: &BuildContext<'_>) -> Vec<SimWorkload> {
     let workers = if plan.shape.workers() == 0 { plan.shape.control_plane } else { plan.shape.workers() };
     let has_infra = plan.shape.pools.iter().any(|p| p.name == "infra" && p.nodes > 1);
     let infra = if has_infra { "infra" } else { "worker" };
     let two = workers.min(2);
-    let platform = |ns: &str, name: &str, replicas: usize, role: &str, grace: u64, budget: Option<Value>| Workload {
+    let platform = |ns: &str, name: &str, replicas: usize, role: &str, grace: u64, budget: Option<Value>| SimWorkload {
         namespace: ns.into(),
         name: name.into(),
         replicas,
@@ -91,7 +90,7 @@ pub(super) fn workloads(plan: &Plan<'_>) -> Vec<Workload> {
             1 => Some(json!({ "maxUnavailable": "25%" })),
             _ => None,
         };
-        all.push(Workload {
+        all.push(SimWorkload {
             namespace: format!("shop-{}", i / 4),
             name: ["web", "api", "cart", "search"][i % 4].into(),
             replicas: APP_REPLICAS.min(pods - i * APP_REPLICAS),
@@ -107,11 +106,11 @@ pub(super) fn workloads(plan: &Plan<'_>) -> Vec<Workload> {
 
 const APP_REPLICAS: usize = 4;
 
-pub(super) fn daemon_set(ns: &str, name: &str, nodes: usize) -> Draft {
+pub(super) fn daemon_set(ns: &str, name: &str, nodes: usize) -> ObjectDraft {
     let mut object = daemon_set_object(ns, name);
     object["status"] = json!({ "currentNumberScheduled": nodes, "desiredNumberScheduled": nodes, "numberAvailable": nodes, "numberMisscheduled": 0,
         "numberReady": nodes, "updatedNumberScheduled": nodes, "observedGeneration": 1 });
-    Draft::new(DAEMONSETS, object)
+    ObjectDraft::new(DAEMONSETS, object)
 }
 
 /// A daemon set of the platform, without a status: on every node, a tenth of its pods exchanged at a time.
@@ -128,17 +127,17 @@ fn daemon_template(name: &str) -> Value {
         "containers": containers(name, PodRequests::default()), "tolerations": [{ "operator": "Exists" }] } })
 }
 
-pub(super) fn daemon_pod(plan: &mut Plan<'_>, ns: &str, name: &str, node: &str) -> Draft {
+pub(super) fn daemon_pod(plan: &mut BuildContext<'_>, ns: &str, name: &str, node: &str) -> ObjectDraft {
     let mut pod = pod_object(ns, &format!("{name}-{}", plan.suffix()), &json!({ "app": name }), name, 30);
     pod["metadata"]["labels"][REVISION_HASH] = json!(template_hash(&daemon_template(name)));
     pod["spec"]["tolerations"] = json!([{ "operator": "Exists" }]);
     pod["spec"]["hostNetwork"] = json!(true);
     start(&mut pod, node, &plan.ago(POD_AGE));
-    Draft::new(PODS, pod).owned_by(&DAEMONSETS, ns, name).aged(POD_AGE)
+    ObjectDraft::new(PODS, pod).owned_by(&DAEMONSETS, ns, name).aged(POD_AGE)
 }
 
 /// A daemon set's pod on a node that joined.
-pub(crate) fn daemon_pods(node: &str, plugin: NetworkPlugin) -> Vec<(&'static str, Value)> {
+pub(crate) fn daemon_pods(node: &str, plugin: CniPlugin) -> Vec<(&'static str, Value)> {
     let pod = |(ns, name): (&'static str, &'static str)| {
         let mut pod = pod_object(ns, "", &json!({ "app": name }), name, 30);
         pod["metadata"]["generateName"] = json!(format!("{name}-"));
@@ -151,38 +150,40 @@ pub(crate) fn daemon_pods(node: &str, plugin: NetworkPlugin) -> Vec<(&'static st
     daemons(plugin).map(pod).collect()
 }
 
-pub(super) fn static_pod(plan: &Plan<'_>, ns: &str, name: &str, node: &str) -> Draft {
+pub(super) fn static_pod(plan: &BuildContext<'_>, ns: &str, name: &str, node: &str) -> ObjectDraft {
     let mut pod = pod_object(ns, &format!("{name}-{node}"), &json!({ "app": name }), name, 30);
     pod["metadata"]["annotations"] = json!({ "kubernetes.io/config.mirror": "", "kubernetes.io/config.source": "file" });
     start(&mut pod, node, &plan.ago(POD_AGE));
-    Draft::new(PODS, pod).aged(POD_AGE)
+    ObjectDraft::new(PODS, pod).aged(POD_AGE)
 }
 
 pub(crate) const POD_AGE: TimeDelta = TimeDelta::days(38);
 
 /// The drafts of a deployment: itself, its replica set, its pods spread over `nodes`, its budget.
-pub(super) fn deployment_drafts(plan: &mut Plan<'_>, workload: &Workload, nodes: &[&String]) -> Vec<Draft> {
+pub(super) fn deployment_drafts(plan: &mut BuildContext<'_>, workload: &SimWorkload, nodes: &[&String]) -> Vec<ObjectDraft> {
     let ns = workload.namespace.as_str();
     let (deployment, set) = deployment_objects(workload);
     let set_name = super::json::name(&set).to_owned();
     let template = set["spec"]["template"].clone();
-    let mut all =
-        vec![Draft::new(DEPLOYMENTS, deployment), Draft::new(REPLICASETS, set).owned_by(&DEPLOYMENTS, ns, &workload.name)];
+    let mut all = vec![
+        ObjectDraft::new(DEPLOYMENTS, deployment),
+        ObjectDraft::new(REPLICASETS, set).owned_by(&DEPLOYMENTS, ns, &workload.name),
+    ];
     let offset = usize::try_from(plan.rng.range(0..nodes.len().max(1) as u64)).unwrap_or(0);
     for i in 0..workload.replicas {
         let mut pod = pod_of(&template, ns, &format!("{set_name}-{}", plan.suffix()));
         if !nodes.is_empty() {
             start(&mut pod, nodes[(offset + i) % nodes.len()], &plan.ago(POD_AGE));
         }
-        all.push(Draft::new(PODS, pod).owned_by(&REPLICASETS, ns, &set_name).aged(POD_AGE));
+        all.push(ObjectDraft::new(PODS, pod).owned_by(&REPLICASETS, ns, &set_name).aged(POD_AGE));
     }
-    all.extend(budget_object(workload, plan.now).map(|b| Draft::new(PDBS, b)));
+    all.extend(budget_object(workload, plan.now).map(|b| ObjectDraft::new(PDBS, b)));
     all
 }
 
 /// A deployment and its replica set, all replicas available.
-pub(crate) fn deployment_objects(workload: &Workload) -> (Value, Value) {
-    let Workload { namespace, name, replicas, role, grace, requests, .. } = workload;
+pub(crate) fn deployment_objects(workload: &SimWorkload) -> (Value, Value) {
+    let SimWorkload { namespace, name, replicas, role, grace, requests, .. } = workload;
     let labels = json!({ "app": name });
     let mut spec = json!({ "containers": containers(name, *requests), "terminationGracePeriodSeconds": grace,
         "nodeSelector": { format!("node-role.kubernetes.io/{role}"): "" } });
@@ -205,7 +206,7 @@ pub(crate) fn deployment_objects(workload: &Workload) -> (Value, Value) {
 }
 
 /// The budget of a workload, its status filled in.
-pub(crate) fn budget_object(workload: &Workload, now: DateTime<Utc>) -> Option<Value> {
+pub(crate) fn budget_object(workload: &SimWorkload, now: DateTime<Utc>) -> Option<Value> {
     let mut spec = workload.budget.clone()?;
     spec["selector"] = json!({ "matchLabels": { "app": workload.name } });
     let mut object = json!({ "metadata": { "name": workload.name, "namespace": workload.namespace }, "spec": spec });

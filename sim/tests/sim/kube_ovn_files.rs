@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use serde_json::json;
 use windlass_sim::containers::Output;
-use windlass_sim::kube_ovn::Database::Northbound;
 use windlass_sim::kube_ovn::KubeOvnShape;
-use windlass_sim::kube_ovn::real::{self, RealRaft, Settings};
+use windlass_sim::kube_ovn::OvnDb::Northbound;
+use windlass_sim::kube_ovn::real::{self, RealRaft, RealSettings};
 use windlass_sim::store::resources::PODS;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
@@ -114,7 +114,7 @@ async fn real_servers_follow_the_namespace_and_the_directory() {
         eprintln!("skipped: {missing}");
         return;
     }
-    let raft = RealRaft::new(Settings::default()).expect("real servers");
+    let raft = RealRaft::new(RealSettings::default()).expect("real servers");
     let kube_ovn = KubeOvnShape { address_base: raft.address(1), namespace: "kube-ovn".into(), ..KubeOvnShape::talos() };
     let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() }.with_nodes("1+1").expect("node counts");
     let clock = SimClock::new("2026-03-02T06:00:00Z".parse().expect("a time"), 5.0);

@@ -2,8 +2,8 @@
 
 use chrono::DateTime;
 use windlass_sim::hazards::{Faults, KUBE_OVN};
-use windlass_sim::kube_ovn::Database::{self, Northbound, Southbound};
 use windlass_sim::kube_ovn::Health;
+use windlass_sim::kube_ovn::OvnDb::{self, Northbound, Southbound};
 use windlass_sim::store::resources::{DAEMONSETS, PODS};
 use windlass_sim::{ClusterShape, Sim, SimClock};
 
@@ -128,7 +128,7 @@ async fn f56_the_labels_of_leaders_stand_elsewhere() {
         .map(|pod| pod["spec"]["nodeName"].as_str().unwrap_or_default().to_owned())
         .collect();
     assert_eq!(labelled, [NODES[2]]);
-    for database in Database::BOTH {
+    for database in OvnDb::BOTH {
         assert!(status(&sim, NODES[0], database).await.contains("Role: leader"));
     }
 }
@@ -144,7 +144,7 @@ async fn f58_pods_of_ovs_wait_to_be_deleted() {
 async fn f57_a_server_of_nowhere_is_listed() {
     let sim = with("F57");
     settle(&sim, 1).await;
-    for database in Database::BOTH {
+    for database in OvnDb::BOTH {
         let status = status(&sim, NODES[0], database).await;
         assert_eq!(servers(&status).len(), 4, "{status}");
         assert!(servers(&status).iter().any(|line| line.contains("172.18.255.250") && !line.contains("last msg")), "{status}");

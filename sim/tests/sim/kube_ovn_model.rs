@@ -1,7 +1,7 @@
 //! The modelled raft under a Kube-OVN cluster, by commands in its pods.
 
-use windlass_sim::kube_ovn::Database::{Northbound, Southbound};
-use windlass_sim::kube_ovn::{Database, Health};
+use windlass_sim::kube_ovn::OvnDb::{Northbound, Southbound};
+use windlass_sim::kube_ovn::{Health, OvnDb};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::{NODES as NODE, PODS};
 
@@ -11,7 +11,7 @@ use crate::kube_ovn_support::{NODES, central, get, id_of, kick, plain, servers, 
 async fn a_cluster_that_has_run_for_a_while_is_whole() {
     let sim = plain();
     settle(&sim, 1).await;
-    for database in Database::BOTH {
+    for database in OvnDb::BOTH {
         for node in NODES {
             let status = status(&sim, node, database).await;
             assert_eq!(servers(&status).len(), 3, "{status}");
@@ -80,7 +80,7 @@ async fn a_node_without_power_keeps_its_pod_and_nothing_runs_in_it() {
     assert!(left["metadata"]["deletionTimestamp"].is_null() && left["status"]["phase"] == "Running", "{left}");
     assert_eq!(says(&left), Some("False".into()));
     assert!(matches!(central(&sim).health(NODES[0]), Some(Health::Ended(_))));
-    for database in Database::BOTH {
+    for database in OvnDb::BOTH {
         assert_eq!(central(&sim).status(NODES[0], database).await, None);
     }
     until(&sim, 1800, "the node has power again", async |sim| central(sim).health(NODES[0]) == Some(Health::Ready)).await;

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use windlass_sim::Sim;
-use windlass_sim::kube_ovn::{Database, Health, Installer, KubeOvnShape, Selection};
+use windlass_sim::kube_ovn::{Health, InstallerShape, KubeOvnShape, MemberSelection, OvnDb};
 use windlass_sim::store::resources::{DAEMONSETS, DEPLOYMENTS, NODES as NODE, PODS, REPLICASETS};
 
 use crate::kube_ovn_support::{NODES, central, get, id_of, kick, plain, servers, settle, start, status, until};
@@ -94,7 +94,7 @@ async fn ovn_central_restarts_one_pod_at_a_time() {
     let mut sizes: Vec<u64> = sets.map(|s| s["spec"]["replicas"].as_u64().expect("replicas")).collect();
     sizes.sort_unstable();
     assert_eq!(sizes, [0, 3], "the old set is kept, empty");
-    for database in Database::BOTH {
+    for database in OvnDb::BOTH {
         assert_eq!(servers(&status(&sim, NODES[1], database).await).len(), 3);
     }
 }
@@ -106,7 +106,7 @@ async fn a_member_goes_and_a_new_one_comes() {
     settle(&sim, 1).await;
     let (gone, new) = (NODES[2], "control-plane-3");
     let mut clusters = vec![];
-    for database in Database::BOTH {
+    for database in OvnDb::BOTH {
         let id = id_of(&sim, gone, database).await;
         kick(&sim, NODES[0], database, &id).await.expect("a kick");
         clusters.push(cluster(&status(&sim, NODES[0], database).await));
@@ -123,7 +123,7 @@ async fn a_member_goes_and_a_new_one_comes() {
     most_missing(&sim, 3).await;
     let nodes: Vec<String> = pods(&sim, "ovn-central").into_iter().map(|(node, _)| node).collect();
     assert_eq!(nodes, [NODES[0], NODES[1], new]);
-    for (database, cluster_before) in Database::BOTH.into_iter().zip(clusters) {
+    for (database, cluster_before) in OvnDb::BOTH.into_iter().zip(clusters) {
         for node in [NODES[0], NODES[1], new] {
             let status = status(&sim, node, database).await;
             assert_eq!((cluster(&status), servers(&status).len()), (cluster_before.clone(), 3), "{status}");
@@ -218,11 +218,11 @@ async fn a_killed_pod_is_replaced_on_its_node_and_catches_up() {
     let before = central(&sim).pod(NODES[1]).expect("a pod");
     central(&sim).kill(NODES[1]);
     settle(&sim, 3).await;
-    let leader = status(&sim, NODES[0], Database::Northbound).await;
+    let leader = status(&sim, NODES[0], OvnDb::Northbound).await;
     assert!(leader.contains("(->"), "its connection is lost: {leader}");
     until(&sim, 120, "another pod is ready", async |sim| central(sim).health(NODES[1]) == Some(Health::Ready)).await;
     assert_ne!(central(&sim).pod(NODES[1]), Some(before));
-    assert_eq!(servers(&status(&sim, NODES[1], Database::Northbound).await).len(), 3);
+    assert_eq!(servers(&status(&sim, NODES[1], OvnDb::Northbound).await).len(), 3);
 }
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
@@ -236,16 +236,16 @@ fn change_template(sim: &Sim, name: &str, change: impl FnOnce(&mut Value)) {
 #[tokio::test(start_paused = true)]
 async fn each_installers_selection_keeps_pods_on_the_members() {
     for (installer, version, selection, expected) in [
-        (Installer::Script, "1.16.2", None, (true, false)),
-        (Installer::Chart, "1.13.2", None, (true, false)),
-        (Installer::Chart, "1.16.2", None, (false, true)),
-        (Installer::ChartV2, "1.16.2", Some(Selection::Both), (true, true)),
+        (InstallerShape::Script, "1.16.2", None, (true, false)),
+        (InstallerShape::Chart, "1.13.2", None, (true, false)),
+        (InstallerShape::Chart, "1.16.2", None, (false, true)),
+        (InstallerShape::ChartV2, "1.16.2", Some(MemberSelection::Both), (true, true)),
     ] {
         let (version, label, namespace) = (version.into(), "example.com/ovn=db".into(), "kube-ovn".into());
         let sim = start("3+2", KubeOvnShape { version, installer, selection, label, namespace, ..KubeOvnShape::talos() });
         for name in ["ovn-central", "kube-ovn-monitor"] {
             let spec = &deployment(&sim, name)["spec"];
-            assert_eq!(spec["selector"]["matchLabels"]["app"].is_null(), installer == Installer::ChartV2);
+            assert_eq!(spec["selector"]["matchLabels"]["app"].is_null(), installer == InstallerShape::ChartV2);
             let pod = &spec["template"]["spec"];
             assert_eq!((pod["nodeSelector"]["example.com/ovn"] == "db", pod["affinity"]["nodeAffinity"].is_object()), expected);
         }
@@ -320,9 +320,11 @@ async fn the_monitor_stays_on_a_node_that_left() {
 
 #[tokio::test(start_paused = true)]
 async fn the_install_script_confines_the_controller_to_the_members() {
-    for (installer, version, completes) in
-        [(Installer::Script, "1.12.3", true), (Installer::Script, "1.12.4", false), (Installer::Chart, "1.13.2", true)]
-    {
+    for (installer, version, completes) in [
+        (InstallerShape::Script, "1.12.3", true),
+        (InstallerShape::Script, "1.12.4", false),
+        (InstallerShape::Chart, "1.13.2", true),
+    ] {
         let sim = start("3+1", KubeOvnShape { installer, version: version.into(), ..KubeOvnShape::default() });
         set_role(&sim, NODES[2], false);
         change_template(&sim, "kube-ovn-controller", |spec| spec["hostPID"] = json!(true));

@@ -6,7 +6,7 @@
 use serde_json::{Value, json};
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::kuryr::KuryrShape;
-use windlass_sim::shape::NetworkPlugin;
+use windlass_sim::shape::CniPlugin;
 use windlass_sim::store::resources::NAMESPACES;
 use windlass_sim::{ClusterShape, Sim};
 
@@ -74,7 +74,7 @@ async fn take_networks(cloud: &Cloud, router: &str) {
 }
 
 async fn clean_up(kuryr: KuryrShape) {
-    let sim = start(ClusterShape { network: NetworkPlugin::Kuryr, kuryr, ..ClusterShape::default() }, vec![]);
+    let sim = start(ClusterShape { network: CniPlugin::Kuryr, kuryr, ..ClusterShape::default() }, vec![]);
     let (cloud, openstack) = (Cloud::of(&sim).await, sim.openstack().expect("a cloud").clone());
     let before = CloudBaseline::of(&openstack);
     let routers = cloud.get(&format!("{NETWORK}/routers?{}", tagged(&cloud))).await.body["routers"].clone();

@@ -8,7 +8,7 @@ use chrono::TimeDelta;
 use http::Method;
 use serde_json::{Value, json};
 use windlass_sim::check::CloudBaseline;
-use windlass_sim::openstack::Owner;
+use windlass_sim::openstack::CloudOwner;
 use windlass_sim::store::resources::{KURYRNETWORKS, KURYRPORTS, NODES, PODS, SERVICES};
 
 use crate::openstack_support::{Cloud, by_password, kuryr};
@@ -84,7 +84,7 @@ async fn the_project_holds_another_cluster_and_a_persons_things() {
     let sim = kuryr();
     let openstack = sim.openstack().expect("a cloud");
     let objects = openstack.objects();
-    for owner in [Owner::Kuryr, Owner::Cluster, Owner::OtherCluster, Owner::Person] {
+    for owner in [CloudOwner::Kuryr, CloudOwner::Cluster, CloudOwner::OtherCluster, CloudOwner::Person] {
         assert!(objects.iter().any(|object| object.owner.as_ref() == Some(&owner)), "{owner:?}");
     }
     let before = CloudBaseline::of(openstack);

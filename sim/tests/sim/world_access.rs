@@ -2,7 +2,7 @@
 
 use http::Method;
 use serde_json::{Value, json};
-use windlass_sim::shape::{Credentials, CredentialsMode, InstalledOperator, Mirror, Platform};
+use windlass_sim::shape::{CcoMode, CredentialsShape, MirrorShape, OperatorShape, Platform};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{
     AUTHENTICATIONS, CLUSTEROPERATORS, CREDENTIALSREQUESTS, IMAGECONTENTSOURCEPOLICIES, IMAGEDIGESTMIRRORSETS, INFRASTRUCTURES,
@@ -42,13 +42,13 @@ async fn sign(sim: &Sim, digest: &str, labels: Value) {
     send(sim, Method::POST, "/api/v1/namespaces/openshift-config-managed/configmaps", Some(body)).await;
 }
 
-fn disconnected(mirrors: Vec<Mirror>) -> Sim {
+fn disconnected(mirrors: Vec<MirrorShape>) -> Sim {
     start(ClusterShape { disconnected: true, mirrors, ..ClusterShape::default() }, vec![])
 }
 
-fn mirror(policy: bool) -> Mirror {
+fn mirror(policy: bool) -> MirrorShape {
     let source = "quay.io/openshift-release-dev/ocp-release".to_owned();
-    Mirror { source, mirrors: vec!["registry.harbour.example.com:5000/ocp/release".into()], policy }
+    MirrorShape { source, mirrors: vec!["registry.harbour.example.com:5000/ocp/release".into()], policy }
 }
 
 #[tokio::test(start_paused = true)]
@@ -128,8 +128,8 @@ async fn updates_within_a_minor_and_by_one_minor_need_no_eus_channel() {
 
 fn manual(upgradeable_to: &str) -> ClusterShape {
     let issuer = "https://harbour-oidc.s3.us-east-2.amazonaws.com".to_owned();
-    let mode = CredentialsMode::Manual;
-    let credentials = Credentials { mode, issuer, upgradeable_to: upgradeable_to.into(), ..Credentials::default() };
+    let mode = CcoMode::Manual;
+    let credentials = CredentialsShape { mode, issuer, upgradeable_to: upgradeable_to.into(), ..CredentialsShape::default() };
     ClusterShape { credentials, ..ClusterShape::default() }
 }
 
@@ -183,7 +183,7 @@ async fn operators_say_up_to_which_minor_they_go() {
     for (max, status) in
         [(Some("4.16"), "False"), (Some("4.17"), "True"), (Some("4.17.3"), "False"), (Some("new"), "False"), (None, "True")]
     {
-        let capped = InstalledOperator {
+        let capped = OperatorShape {
             name: "store.v1.2.3".into(),
             namespace: "openshift-storage".into(),
             max_openshift: max.map(str::to_owned),

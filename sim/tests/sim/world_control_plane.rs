@@ -5,7 +5,7 @@ use chrono::TimeDelta;
 use http::Request;
 use http_body_util::Full;
 use serde_json::json;
-use windlass_sim::check::Baseline;
+use windlass_sim::check::ClusterBaseline;
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::shape::Extra;
 use windlass_sim::store::resources::{CLUSTEROPERATORS, MACHINECONFIGPOOLS, PODS};
@@ -98,17 +98,17 @@ async fn what_a_client_leaves_behind_is_found() {
         (check, json!({ "spec": { "pauseRequests": ["me"] } }), json!({ "spec": { "pauseRequests": [] } }), "pause requests are"),
     ];
     let sim = start(ClusterShape { node_health_checks: true, ..ClusterShape::default() }, vec![]);
-    let before = Baseline::of(&sim);
+    let before = ClusterBaseline::of(&sim);
     for (path, write, undo, words) in cases {
         patch(&sim, path, write).await;
-        let found: Vec<String> = before.check_given_back(&sim).iter().map(ToString::to_string).collect();
+        let found: Vec<String> = before.check_reverted(&sim).iter().map(ToString::to_string).collect();
         assert!(matches!(found.as_slice(), [one] if one.starts_with(words)), "{words}: {found:?}");
         patch(&sim, path, undo).await;
-        assert!(before.check_given_back(&sim).is_empty(), "{words}");
+        assert!(before.check_reverted(&sim).is_empty(), "{words}");
     }
     let pool = json!({ "metadata": { "name": "canary" }, "spec": { "machineConfigSelector": {}, "nodeSelector": {} } });
     sim.store().create(&MACHINECONFIGPOOLS, pool).expect("a new pool");
-    let found: Vec<String> = before.check_given_back(&sim).iter().map(ToString::to_string).collect();
+    let found: Vec<String> = before.check_reverted(&sim).iter().map(ToString::to_string).collect();
     assert_eq!(found, ["pool canary was created and not removed"]);
 }
 
@@ -116,11 +116,11 @@ async fn what_a_client_leaves_behind_is_found() {
 async fn a_cordon_of_the_clusters_own_is_not_the_clients() {
     let foreign = WorldFault::NodeCordoned { when: When::default(), node: "worker/0".into(), minutes: None };
     let sim = start(ClusterShape::default(), vec![foreign]);
-    let before = Baseline::of(&sim);
+    let before = ClusterBaseline::of(&sim);
     pause_health_check(&sim, false).await;
     pass(&sim, 5).await;
     assert_eq!(node(&sim, "worker-0")["spec"]["unschedulable"], true);
-    assert!(before.check_given_back(&sim).is_empty());
+    assert!(before.check_reverted(&sim).is_empty());
 }
 
 /// upstream: arbiter-required-for-upgrade

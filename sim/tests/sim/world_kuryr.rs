@@ -7,7 +7,7 @@ use http::Method;
 use serde_json::{Value, json};
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::kuryr::{KuryrShape, POD_FINALIZER};
-use windlass_sim::shape::NetworkPlugin;
+use windlass_sim::shape::CniPlugin;
 use windlass_sim::store::resources::{
     CLUSTEROPERATORS, DAEMONSETS, KURYRLOADBALANCERS, KURYRNETWORKS, KURYRPORTS, NAMESPACES, NETWORKS_CONFIG, NODES, PODS,
     SERVICES,
@@ -106,7 +106,7 @@ async fn from_kuryr_the_only_way_leads_to_ovn_kubernetes() {
 #[tokio::test(start_paused = true)]
 async fn services_get_new_addresses_and_a_fixed_one_waits_for_kuryrs_balancer() {
     let kuryr = KuryrShape { fixed_address: true, ..KuryrShape::default() };
-    let sim = start(ClusterShape { network: NetworkPlugin::Kuryr, kuryr, ..ClusterShape::default() }, vec![]);
+    let sim = start(ClusterShape { network: CniPlugin::Kuryr, kuryr, ..ClusterShape::default() }, vec![]);
     let openstack = sim.openstack().expect("a cloud");
     let before = CloudBaseline::of(openstack);
     let text = |value: &Value| value.as_str().expect("text").to_owned();

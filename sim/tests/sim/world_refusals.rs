@@ -3,8 +3,8 @@
 use chrono::TimeDelta;
 use serde_json::json;
 use windlass_sim::ClusterShape;
-use windlass_sim::scenario::{Refusal, When, WorldFault};
-use windlass_sim::shape::{AdminGate, CredentialsMode};
+use windlass_sim::scenario::{PayloadFailure, When, WorldFault};
+use windlass_sim::shape::{AdminGate, CcoMode};
 use windlass_sim::store::resources::CLUSTEROPERATORS;
 
 use crate::world_support::{
@@ -35,10 +35,17 @@ async fn check_refused(shape: ClusterShape, faults: Vec<WorldFault>, to: &str, r
 async fn releases_that_cannot_be_loaded_are_refused() {
     let fault = |reason| vec![WorldFault::UpdateRefused { when: When::default(), reason, version: None, minutes: None }];
     let plain = ClusterShape::default;
-    check_refused(plain(), fault(Refusal::RetrievePayload), "4.17.11", "RetrievePayload", "Retrieving payload failed").await;
-    check_refused(plain(), fault(Refusal::VerifyPayloadVersion), "4.17.11", "VerifyPayloadVersion", "Verifying payload failed")
+    check_refused(plain(), fault(PayloadFailure::RetrievePayload), "4.17.11", "RetrievePayload", "Retrieving payload failed")
         .await;
-    check_refused(plain(), fault(Refusal::LoadPayload), "4.17.11", "LoadPayload", "Loading payload failed").await;
+    check_refused(
+        plain(),
+        fault(PayloadFailure::VerifyPayloadVersion),
+        "4.17.11",
+        "VerifyPayloadVersion",
+        "Verifying payload failed",
+    )
+    .await;
+    check_refused(plain(), fault(PayloadFailure::LoadPayload), "4.17.11", "LoadPayload", "Loading payload failed").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -61,8 +68,12 @@ async fn preconditions_refuse_minor_updates() {
 
 #[tokio::test(start_paused = true)]
 async fn a_release_that_loads_later_is_accepted_then() {
-    let fault =
-        WorldFault::UpdateRefused { when: When::default(), reason: Refusal::RetrievePayload, version: None, minutes: Some(10.0) };
+    let fault = WorldFault::UpdateRefused {
+        when: When::default(),
+        reason: PayloadFailure::RetrievePayload,
+        version: None,
+        minutes: Some(10.0),
+    };
     let sim = start(ClusterShape::default(), vec![fault]);
     set_channel(&sim, "eus-4.18").await;
     pass(&sim, 60).await;
@@ -93,7 +104,7 @@ async fn the_gate_of_the_second_hop_appears_after_the_first() {
 fn twice_objecting() -> ClusterShape {
     let mut shape = ClusterShape::default();
     shape.installed_operators[0].max_openshift = Some("4.16".into());
-    shape.credentials.mode = CredentialsMode::Manual;
+    shape.credentials.mode = CcoMode::Manual;
     shape
 }
 

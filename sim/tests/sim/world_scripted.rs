@@ -2,7 +2,7 @@
 
 use http::Method;
 use serde_json::json;
-use windlass_sim::check::Baseline;
+use windlass_sim::check::ClusterBaseline;
 use windlass_sim::hazards;
 use windlass_sim::scenario::WorldFault;
 use windlass_sim::store::resources::MACHINES;
@@ -16,7 +16,7 @@ fn faults_of(number: u8) -> Vec<WorldFault> {
     (hazard.scenario)().resolved(&ClusterShape::default()).expect("names of this cluster").world
 }
 
-fn broken(sim: &Sim, before: &Baseline) -> Vec<String> {
+fn broken(sim: &Sim, before: &ClusterBaseline) -> Vec<String> {
     before.check_update(sim, &["4.17.11", "4.18.5"]).iter().map(ToString::to_string).collect()
 }
 
@@ -26,7 +26,7 @@ async fn extra_reboots_and_deletions_of_the_scenario_break_nothing() {
     let lost = |sim: &Sim| sim.ledger().machine_deletions.len();
     for (number, reboots, machines) in [(6, true, 0), (13, true, 0), (14, false, 1)] {
         let sim = start(ClusterShape::default(), faults_of(number));
-        let before = Baseline::of(&sim);
+        let before = ClusterBaseline::of(&sim);
         eus_update(&sim).await;
         pass(&sim, 60).await;
         assert_eq!((extra(&sim) > 0, lost(&sim)), (reboots, machines), "F{number}");
@@ -37,7 +37,7 @@ async fn extra_reboots_and_deletions_of_the_scenario_break_nothing() {
 #[tokio::test(start_paused = true)]
 async fn a_machine_that_a_client_deletes_is_named() {
     let sim = start(ClusterShape::default(), vec![]);
-    let before = Baseline::of(&sim);
+    let before = ClusterBaseline::of(&sim);
     let machine = sim.store().list(&MACHINES).iter().find(|m| m["status"]["nodeRef"]["name"] == "worker-1").cloned();
     let machine = machine.expect("the node has a machine")["metadata"]["name"].as_str().unwrap_or_default().to_owned();
     let path = format!("/apis/machine.openshift.io/v1beta1/namespaces/openshift-machine-api/machines/{machine}");
@@ -52,7 +52,7 @@ async fn a_machine_that_a_client_deletes_is_named() {
 #[tokio::test(start_paused = true)]
 async fn a_machine_config_that_a_client_adds_costs_reboots_that_are_named() {
     let sim = start(ClusterShape::default(), vec![]);
-    let before = Baseline::of(&sim);
+    let before = ClusterBaseline::of(&sim);
     prepare(&sim).await;
     hop(&sim, "4.17.11").await;
     acknowledge(&sim).await;

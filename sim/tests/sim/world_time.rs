@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use windlass_sim::ClusterShape;
-use windlass_sim::check::Baseline;
+use windlass_sim::check::ClusterBaseline;
 use windlass_sim::scenario::Scenario;
 use windlass_sim::shape::PoolShape;
 use windlass_sim::store::resources::SECRETS;
@@ -53,7 +53,7 @@ async fn signers_are_replaced_at_day_292() {
 #[tokio::test(start_paused = true)]
 async fn a_harsh_world_is_survived_with_one_reboot_a_worker() {
     let sim = start(ClusterShape::default(), Scenario::harsh().world);
-    let before = Baseline::of(&sim);
+    let before = ClusterBaseline::of(&sim);
     eus_update(&sim).await;
     pass(&sim, 5).await;
     let found = before.check_update(&sim, &["4.17.11", "4.18.5"]);
@@ -66,7 +66,7 @@ async fn a_hundred_workers_are_updated() {
     let shape = ClusterShape { pools: vec![workers, PoolShape::new("infra", 2)], ..ClusterShape::default() };
     let begun = Instant::now();
     let sim = start(shape, vec![]);
-    let before = Baseline::of(&sim);
+    let before = ClusterBaseline::of(&sim);
     prepare(&sim).await;
     hop(&sim, "4.17.11").await;
     acknowledge(&sim).await;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use chrono::TimeDelta;
 use serde_json::{Value, json};
 use windlass_sim::ClusterShape;
-use windlass_sim::check::{Baseline, Violation, pools_updated};
+use windlass_sim::check::{ClusterBaseline, Violation, pools_updated};
 use windlass_sim::shape::PoolShape;
 use windlass_sim::store::resources::{CLUSTEROPERATORS, NODES, PODS};
 
@@ -58,7 +58,7 @@ async fn a_hop_moves_everything_to_the_release() {
 async fn two_hops_with_paused_workers_reboot_each_worker_once() {
     for seed in 1..=5 {
         let sim = start(ClusterShape { seed, ..ClusterShape::default() }, vec![]);
-        let before = Baseline::of(&sim);
+        let before = ClusterBaseline::of(&sim);
         eus_update(&sim).await;
         pass(&sim, 5).await;
         assert_none(&before.check_update(&sim, &["4.17.11", "4.18.5"]));

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use tokio::runtime::Runtime;
 use windlass_activities::ovn::RaftStatus;
-use windlass_sim::snapshot::{KINDS, Snapshot};
+use windlass_sim::snapshot::{KINDS, SnapshotFile};
 use windlass_sim::store::resources;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
@@ -37,9 +37,9 @@ pub fn snapshots() -> Vec<Vec<u8>> {
     vec![json, yaml.into_bytes(), small, laughing.into_bytes()]
 }
 
-fn snapshot() -> Snapshot {
+fn snapshot() -> SnapshotFile {
     let sim = start(ClusterShape::default()).unwrap();
-    let mut snapshot = Snapshot::new("test", chrono::DateTime::UNIX_EPOCH);
+    let mut snapshot = SnapshotFile::new("test", chrono::DateTime::UNIX_EPOCH);
     for kept in KINDS.iter().filter(|kept| kept.kind != "Pod") {
         let (group, version) = kept.api_version.split_once('/').unwrap_or(("", kept.api_version));
         let served = resources::find(group, version, kept.plural).unwrap();
@@ -61,7 +61,7 @@ fn start(shape: ClusterShape) -> Result<Sim, String> {
 pub fn judge_snapshot(bytes: &[u8]) -> Result<(), String> {
     let path = DIR.with(|dir| dir.path().join("cluster.yaml"));
     fs::write(&path, bytes).unwrap();
-    let loaded = bounded(bytes.len(), 4 << 20, 100, || Snapshot::load(&path))?;
+    let loaded = bounded(bytes.len(), 4 << 20, 100, || SnapshotFile::load(&path))?;
     TIME.with(|time| {
         let _inside = time.enter();
         loaded.map_or(Ok(()), |snapshot| start(snapshot.shape(1)).map_or(Ok(()), |_| Ok(())))

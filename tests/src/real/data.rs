@@ -6,14 +6,14 @@ use std::net::Ipv4Addr;
 
 use anyhow::{Context as _, Result, ensure};
 use windlass_sim::containers::Output;
-use windlass_sim::kube_ovn::{Database, KubeOvn};
+use windlass_sim::kube_ovn::{KubeOvn, OvnDb};
 
 /// Writes a name into a database at a node; says whether that was acknowledged.
-pub(super) async fn write(kube_ovn: &KubeOvn, node: &str, database: Database, name: &str) -> bool {
+pub(super) async fn write(kube_ovn: &KubeOvn, node: &str, database: OvnDb, name: &str) -> bool {
     let address = address_of(name).to_string();
     let words: &[&str] = match database {
-        Database::Northbound => &["ovn-nbctl", "--timeout=2", "--no-leader-only", "ls-add", name],
-        Database::Southbound => &["ovn-sbctl", "--timeout=2", "--no-leader-only", "chassis-add", name, "geneve", &address],
+        OvnDb::Northbound => &["ovn-nbctl", "--timeout=2", "--no-leader-only", "ls-add", name],
+        OvnDb::Southbound => &["ovn-sbctl", "--timeout=2", "--no-leader-only", "chassis-add", name, "geneve", &address],
     };
     kube_ovn.exec(node, words).await.is_some_and(|output| output.code == 0)
 }
@@ -27,10 +27,10 @@ fn address_of(name: &str) -> Ipv4Addr {
 }
 
 /// The names in a database, as a node has them, a blank after each.
-pub(super) async fn rows(kube_ovn: &KubeOvn, node: &str, database: Database) -> Result<String> {
+pub(super) async fn rows(kube_ovn: &KubeOvn, node: &str, database: OvnDb) -> Result<String> {
     let words: &[&str] = match database {
-        Database::Northbound => &["ovn-nbctl", "--timeout=5", "--no-leader-only", "ls-list"],
-        Database::Southbound => &["ovn-sbctl", "--timeout=5", "--no-leader-only", "show"],
+        OvnDb::Northbound => &["ovn-nbctl", "--timeout=5", "--no-leader-only", "ls-list"],
+        OvnDb::Southbound => &["ovn-sbctl", "--timeout=5", "--no-leader-only", "show"],
     };
     let Output { stdout, code, .. } = kube_ovn.exec(node, words).await.with_context(|| format!("nothing runs on {node}"))?;
     ensure!(code == 0, "{node} can't be read");

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use windlass_activities::ovn::RaftStatus;
-use windlass_sim::kube_ovn::{Database, KubeOvn};
+use windlass_sim::kube_ovn::{KubeOvn, OvnDb};
 
 const NODES: [&str; 4] = ["control-plane-0", "control-plane-1", "control-plane-2", super::JOINING];
 
@@ -13,7 +13,7 @@ const NODES: [&str; 4] = ["control-plane-0", "control-plane-1", "control-plane-2
 pub async fn watch_quorum<T>(kube_ovn: &KubeOvn, interval: Duration, doing: impl Future<Output = T>) -> (T, Vec<String>) {
     let mut lapses = Vec::new();
     let watch = async {
-        for database in Database::BOTH.into_iter().cycle() {
+        for database in OvnDb::BOTH.into_iter().cycle() {
             lapses.extend(lapse(kube_ovn, database).await);
             tokio::time::sleep(interval).await;
         }
@@ -25,7 +25,7 @@ pub async fn watch_quorum<T>(kube_ovn: &KubeOvn, interval: Duration, doing: impl
     (done, lapses)
 }
 
-async fn lapse(kube_ovn: &KubeOvn, database: Database) -> Option<String> {
+async fn lapse(kube_ovn: &KubeOvn, database: OvnDb) -> Option<String> {
     let texts = join_all(NODES.map(|node| kube_ovn.status(node, database))).await;
     let answers: Vec<RaftStatus> = texts.iter().flatten().filter_map(|text| RaftStatus::parse(text).ok()).collect();
     let voters = answers.iter().max_by_key(|status| status.log.1).map(|newest| newest.servers.as_slice()).unwrap_or_default();

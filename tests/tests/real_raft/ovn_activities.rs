@@ -18,7 +18,7 @@ use windlass_cluster::{Cluster, Settings};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, OutcomeCheck, RunId, Timestamp,
 };
-use windlass_sim::kube_ovn::real::Settings as RealSettings;
+use windlass_sim::kube_ovn::real::RealSettings;
 use windlass_sim::kube_ovn::{Backend, KubeOvn, KubeOvnShape};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_tests::raft::real_raft;

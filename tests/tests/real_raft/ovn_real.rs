@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
-use windlass_sim::kube_ovn::real::Settings;
-use windlass_sim::kube_ovn::{KubeOvnShape, Selection};
+use windlass_sim::kube_ovn::real::RealSettings;
+use windlass_sim::kube_ovn::{KubeOvnShape, MemberSelection};
 use windlass_tests::real::{Case, Leaving, Real, try_all, watch_quorum};
 
 async fn exchange(leaving: Leaving) -> Result<()> {
@@ -17,7 +17,7 @@ async fn exchange(leaving: Leaving) -> Result<()> {
 
 async fn exchange_on(label: &str, leaving: Leaving) -> Result<()> {
     let shape = KubeOvnShape { label: label.to_owned(), ..KubeOvnShape::default() };
-    let Some(real) = Real::start_on(shape, leaving, Settings::default().restart_dead).await.context("the cluster")? else {
+    let Some(real) = Real::start_on(shape, leaving, RealSettings::default().restart_dead).await.context("the cluster")? else {
         return Ok(());
     };
     real.exchanged().await?;
@@ -25,9 +25,9 @@ async fn exchange_on(label: &str, leaving: Leaving) -> Result<()> {
 }
 
 /// The new member joins first: in the vendor's order a raft of two restarts, which is below quorum by design.
-async fn exchange_in_quorum(label: &str, selection: Selection) -> Result<()> {
+async fn exchange_in_quorum(label: &str, selection: MemberSelection) -> Result<()> {
     let shape = KubeOvnShape { label: label.to_owned(), selection: Some(selection), ..KubeOvnShape::talos() };
-    let Some(real) = Real::start_on(shape, Leaving::Follower, Settings::default().restart_dead).await? else { return Ok(()) };
+    let Some(real) = Real::start_on(shape, Leaving::Follower, RealSettings::default().restart_dead).await? else { return Ok(()) };
     let (mut input, gates) = real.terms();
     input["add_first"] = true.into();
     let run = Box::pin(real.writing(real.stage.start(&input, &gates, None, None)));
@@ -40,9 +40,9 @@ async fn exchange_in_quorum(label: &str, selection: Selection) -> Result<()> {
 const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 
 const CASES: [Case; 8] = [
-    ("selected by the default label", || exchange_in_quorum("kube-ovn/role=master", Selection::Selector).boxed_local()),
-    ("selected by the control plane's label", || exchange_in_quorum(CONTROL_PLANE, Selection::Selector).boxed_local()),
-    ("selected by an affinity", || exchange_in_quorum("example.com/ovn=db", Selection::Affinity).boxed_local()),
+    ("selected by the default label", || exchange_in_quorum("kube-ovn/role=master", MemberSelection::Selector).boxed_local()),
+    ("selected by the control plane's label", || exchange_in_quorum(CONTROL_PLANE, MemberSelection::Selector).boxed_local()),
+    ("selected by an affinity", || exchange_in_quorum("example.com/ovn=db", MemberSelection::Affinity).boxed_local()),
     ("the leader of one database", || exchange(Leaving::NorthboundLeader).boxed_local()),
     ("the leader of both databases", || exchange_on(CONTROL_PLANE, Leaving::LeaderOfBoth).boxed_local()),
     ("a member that hangs", || exchange(Leaving::Hanging).boxed_local()),

@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result, ensure};
 use chrono::{DateTime, TimeDelta, Utc};
 use futures::FutureExt as _;
 use windlass_engine::{AttemptHook, AttemptInfo, Before};
-use windlass_sim::kube_ovn::{Database, KubeOvn};
+use windlass_sim::kube_ovn::{KubeOvn, OvnDb};
 use windlass_sim::{Audit, SimClock};
 use windlass_tests::Ending;
 use windlass_tests::raft::until;
@@ -83,13 +83,13 @@ impl Strike {
         match self.blow {
             Blow::Hang => self.kube_ovn.suspend(self.node, on),
             Blow::Kill if !on => {}
-            Blow::Kill => Database::BOTH.iter().for_each(|database| self.kube_ovn.crash(self.node, *database)),
-            Blow::CutOff => Database::BOTH.iter().for_each(|database| self.cut(*database, on)),
+            Blow::Kill => OvnDb::BOTH.iter().for_each(|database| self.kube_ovn.crash(self.node, *database)),
+            Blow::CutOff => OvnDb::BOTH.iter().for_each(|database| self.cut(*database, on)),
         }
     }
 
     /// On a runtime of its own: the worker must not get further before it is done.
-    fn cut(&self, database: Database, on: bool) {
+    fn cut(&self, database: OvnDb, on: bool) {
         // Another test takes the place of the one before it; this one makes elections come a little later.
         let test = if on { "stop-raft-rpc" } else { "delay-election" };
         let words = ["ovn-appctl", "-t", database.control(), "cluster/failure-test", test];

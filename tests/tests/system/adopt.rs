@@ -13,7 +13,7 @@ use windlass_cluster::{Cluster, Connection, Settings};
 use windlass_engine::journal::JournalReader;
 use windlass_engine::replica::{Adoptable, adoptable, read_directory};
 use windlass_engine::{Event, Record};
-use windlass_sim::check::{Baseline, requested_targets};
+use windlass_sim::check::{ClusterBaseline, requested_targets};
 use windlass_sim::{ClusterShape, Rng, Scenario, Sim, SimClock};
 use windlass_tests::{seeds, serve, windlass};
 
@@ -35,9 +35,9 @@ struct Scene {
     dir: tempfile::TempDir,
     mirror: Mirror,
     sim: Sim,
-    before: Baseline,
+    before: ClusterBaseline,
     seed: u64,
-    _server: windlass_sim::serve::Server,
+    _server: windlass_sim::serve::SimServer,
 }
 
 impl Scene {
@@ -52,7 +52,7 @@ impl Scene {
         let shape = ClusterShape { seed, ..ClusterShape::default() };
         let clock = SimClock::new(chrono::Utc::now(), times);
         let sim = Sim::start(shape, Scenario::default(), clock).expect("the shape can be built");
-        let before = Baseline::of(&sim);
+        let before = ClusterBaseline::of(&sim);
         let server = serve(&sim, &dir.path().join("sim")).await;
         std::fs::create_dir(dir.path().join("share")).expect("a folder can be made");
         Self { dir, mirror, sim, before, seed, _server: server }
@@ -136,7 +136,7 @@ impl Scene {
         let hops: Vec<&str> = hops.iter().map(String::as_str).collect();
         let asked = audit.iter().filter(|r| r.code < 300 && r.body.to_string().contains("/spec/desiredUpdate\"")).count();
         assert_eq!(asked, 2, "seed {seed}: each hop is asked for once");
-        let violations = [self.before.check_update(&self.sim, &hops), self.before.check_given_back(&self.sim)].concat();
+        let violations = [self.before.check_update(&self.sim, &hops), self.before.check_reverted(&self.sim)].concat();
         assert!(violations.is_empty(), "seed {seed}: {violations:?}");
         let ours = records(&self.path("b"));
         let events = |records: &[Record]| -> Vec<Event> { records.iter().map(|record| record.event.clone()).collect() };
@@ -317,6 +317,6 @@ async fn two_laptops_that_live_never_drive_one_run() {
     assert_eq!(requested_targets(&asked).len(), 2, "each hop is asked for once");
     let hops = requested_targets(&asked);
     let hops: Vec<&str> = hops.iter().map(String::as_str).collect();
-    let violations = [scene.before.check_update(&scene.sim, &hops), scene.before.check_given_back(&scene.sim)].concat();
+    let violations = [scene.before.check_update(&scene.sim, &hops), scene.before.check_reverted(&scene.sim)].concat();
     assert!(violations.is_empty(), "{violations:?}");
 }

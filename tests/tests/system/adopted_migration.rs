@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use windlass_cluster::exec::{Exec, Purpose};
 use windlass_cluster::{Cluster, Settings};
 use windlass_sim::scenario::{When, WorldFault};
-use windlass_sim::shape::NetworkPlugin;
+use windlass_sim::shape::CniPlugin;
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{NAMESPACES, NETWORKS_CONFIG, NETWORKS_OPERATOR, NODES, PODS};
 use windlass_sim::{ClusterShape, Scenario};
@@ -119,7 +119,7 @@ async fn by_hand(stage: &Stage, stop: Stop) {
 
 fn shape() -> ClusterShape {
     // A health check would replace nodes that take long to boot for somebody else.
-    let shape = ClusterShape { network: NetworkPlugin::Sdn, health_check_minutes: None, ..ClusterShape::default() };
+    let shape = ClusterShape { network: CniPlugin::Sdn, health_check_minutes: None, ..ClusterShape::default() };
     shape.with_nodes("3+2").expect("a shape")
 }
 

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use chrono::Utc;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use windlass_sim::{FrozenCluster, Server, SimClock};
+use windlass_sim::{FrozenCluster, SimClock, SimServer};
 use windlass_tests::clusters::{image, objects, successors};
 
 /// A described cluster, an update of it, and the checks that block that update.
@@ -32,7 +32,7 @@ const TABLE: [(&str, &[&str], &[&str]); 14] = [
 
 /// A served cluster that nothing changes.
 struct Served {
-    server: Server,
+    server: SimServer,
     home: TempDir,
 }
 
@@ -45,7 +45,7 @@ impl Served {
         std::fs::write(&file, json!({ "apiVersion": "v1", "kind": "List", "items": objects }).to_string())?;
         let cluster = FrozenCluster::load(&file)?;
         ensure!(cluster.left_out().is_empty(), "the simulated API server does not know {:?}", cluster.left_out());
-        let server = Server::start(cluster.serve(SimClock::new(now, 1.0)), &home.path().join("api"), 0).await?;
+        let server = SimServer::start(cluster.serve(SimClock::new(now, 1.0)), &home.path().join("api"), 0).await?;
         Ok(Self { server, home })
     }
 

@@ -14,7 +14,7 @@ use windlass_activities::update::estimate::Estimates;
 use windlass_cluster::views::ClusterVersion;
 use windlass_cluster::{CallBudget, Cluster, Connection, Settings};
 use windlass_engine::{ActivityError, Json};
-use windlass_sim::{ClusterShape, Scenario, Server, Sim, SimClock};
+use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 use windlass_tests::Stage;
 use windlass_workflows::plan::draft;
 
@@ -22,7 +22,7 @@ use windlass_workflows::plan::draft;
 struct Site {
     dir: tempfile::TempDir,
     _sim: Sim,
-    server: Server,
+    server: SimServer,
 }
 
 impl Site {

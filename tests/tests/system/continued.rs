@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use windlass_engine::control::Action;
-use windlass_sim::check::Baseline;
+use windlass_sim::check::ClusterBaseline;
 use windlass_sim::store::resources::{CLUSTERVERSIONS, MACHINECONFIGPOOLS};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Ending, Stage, on_paused_time};
@@ -32,7 +32,7 @@ async fn continued(stage: Stage, input: &Value, approvals: &[&str]) -> Stage {
     stage
 }
 
-fn broken(before: &Baseline, stage: &Stage, releases: &[&str]) -> Vec<String> {
+fn broken(before: &ClusterBaseline, stage: &Stage, releases: &[&str]) -> Vec<String> {
     before.check_update(&stage.sim, releases).iter().map(ToString::to_string).collect()
 }
 
@@ -42,7 +42,7 @@ fn pools_that_a_rejected_update_left_paused_are_updated_by_the_next_run() {
     let check = |approved: &'static [&'static str], rejected: &'static str, left: &'static [&'static str]| {
         on_paused_time(async {
             let stage = Stage::new("eus-update", ClusterShape::default(), Scenario::default());
-            let before = Baseline::of(&stage.sim);
+            let before = ClusterBaseline::of(&stage.sim);
             let error = rejected_at(&stage, &input, approved, rejected).await;
             let again = "\nTo continue with the pools that are still paused: windlass start eus-update --to 4.18";
             assert!(error.ends_with(again), "{error}");
@@ -86,7 +86,7 @@ fn canary_waves_of_a_stopped_update_are_taken_over() {
     };
     on_paused_time(async {
         let stage = Stage::new("eus-update", ClusterShape::default(), Scenario::default());
-        let before = Baseline::of(&stage.sim);
+        let before = ClusterBaseline::of(&stage.sim);
         let failing = update(json!({"http": [{"url": "http://shop.example.com/no-such-path", "expect_status": 200}]}));
         let approvals = ["ack-hop-1", "ack-hop-2", "release-pool-workerpool-canary"];
         rejected_at(&stage, &failing, &approvals, "canary-canary").await;

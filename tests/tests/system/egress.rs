@@ -11,17 +11,17 @@ use windlass_sim::hazards;
 use windlass_sim::store::resources::{
     EGRESSFIREWALLS, EGRESSIPS, EGRESSNETWORKPOLICIES, HOSTSUBNETS, NAMESPACES, NETNAMESPACES, NETWORKS_OPERATOR,
 };
-use windlass_sim::store::{Resource, Store};
+use windlass_sim::store::{ResourceType, Store};
 use windlass_sim::{
     ClusterShape, Scenario,
-    shape::{NetworkPlugin, Platform},
+    shape::{CniPlugin, Platform},
 };
 use windlass_tests::{Ending, Stage, on_paused_time};
 
 const GATES: [&str; 3] = ["etcd-backup", "prepare-nodes", "switch-network"];
 const ALL: &str = "migrated: 3 egress IPs, 2 egress firewalls, multicast in 1 namespace";
 
-fn shape(network: NetworkPlugin) -> ClusterShape {
+fn shape(network: CniPlugin) -> ClusterShape {
     ClusterShape { network, egress: true, health_check_minutes: None, ..ClusterShape::default() }
         .with_nodes("3+2")
         .expect("a shape")
@@ -48,7 +48,7 @@ fn report(stage: &Stage) -> MigrationReport {
     found.expect("it is on record")
 }
 
-fn rules(store: &Store, kind: &Resource, namespace: &str) -> Option<Value> {
+fn rules(store: &Store, kind: &ResourceType, namespace: &str) -> Option<Value> {
     store.get(kind, Some(namespace), "default").map(|firewall| firewall["spec"]["egress"].clone())
 }
 
@@ -69,7 +69,7 @@ fn copied(result: &str) -> Vec<Value> {
 #[test]
 fn all_comes_over_to_ovn_kubernetes_and_a_copy_stays() {
     on_paused_time(async {
-        let stage = migrate("sdn-to-ovn", shape(NetworkPlugin::Sdn), json!({})).await;
+        let stage = migrate("sdn-to-ovn", shape(CniPlugin::Sdn), json!({})).await;
         let result = result(&stage);
         assert!(result.contains(ALL), "{result}");
         let store = stage.sim.store();
@@ -87,7 +87,7 @@ fn all_comes_over_to_ovn_kubernetes_and_a_copy_stays() {
 #[test]
 fn all_comes_over_to_openshift_sdn() {
     on_paused_time(async {
-        let stage = migrate("ovn-to-sdn", shape(NetworkPlugin::Ovn), json!({})).await;
+        let stage = migrate("ovn-to-sdn", shape(CniPlugin::Ovn), json!({})).await;
         let result = result(&stage);
         assert!(result.contains(ALL), "{result}");
         let store = stage.sim.store();
@@ -101,7 +101,7 @@ fn all_comes_over_to_openshift_sdn() {
 fn what_is_left_behind_is_told_before_and_not_asked_about_later() {
     on_paused_time(async {
         let input = json!({"features": {"egress_firewall": false, "multicast": false}});
-        let stage = migrate("sdn-to-ovn", shape(NetworkPlugin::Sdn), input).await;
+        let stage = migrate("sdn-to-ovn", shape(CniPlugin::Sdn), input).await;
         let result = result(&stage);
         assert!(result.contains("migrated: 3 egress IPs\""), "{result}");
         assert!(stage.sim.store().list(&EGRESSFIREWALLS).is_empty());
@@ -116,7 +116,7 @@ fn what_is_left_behind_is_told_before_and_not_asked_about_later() {
 }
 
 fn lossy() -> ClusterShape {
-    let mut shape = shape(NetworkPlugin::Sdn);
+    let mut shape = shape(CniPlugin::Sdn);
     (hazards::numbered(46).expect("a hazard").apply)(&mut shape);
     shape
 }
@@ -169,7 +169,7 @@ fn who_rejects_to_go_on_keeps_the_migration_open() {
 
 /// A cluster on 4.14 whose nodes were prepared by hand.
 async fn prepared(egress: bool) -> Stage {
-    let shape = ClusterShape { egress, ..shape(NetworkPlugin::Sdn) }.with_version("4.14.20");
+    let shape = ClusterShape { egress, ..shape(CniPlugin::Sdn) }.with_version("4.14.20");
     let stage = Stage::new("sdn-to-ovn", shape, Scenario::default());
     let request = |operator: &mut Value| operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
     stage.sim.store().modify(&NETWORKS_OPERATOR, None, "cluster", request).expect("it is there");
@@ -211,7 +211,7 @@ fn a_revert_is_offered_without_egress_ips_and_checked_again_after_the_gate() {
 #[test]
 fn egress_ips_that_no_node_may_host_are_not_called_migrated() {
     on_paused_time(async {
-        let shape = ClusterShape { platform: Platform::BareMetal, ..shape(NetworkPlugin::Ovn) };
+        let shape = ClusterShape { platform: Platform::BareMetal, ..shape(CniPlugin::Ovn) };
         let stage = migrate("ovn-to-sdn", shape.with_version("4.14.20"), json!({})).await;
         let warnings = report(&stage).warnings.join("\n");
         assert!(warnings.contains("egress IPs will not work after the switch: "), "{warnings}");
@@ -228,7 +228,7 @@ fn egress_ips_that_no_node_may_host_are_not_called_migrated() {
 #[test]
 fn a_live_plan_names_what_is_disabled_in_between() {
     on_paused_time(async {
-        let stage = Stage::new("sdn-to-ovn", shape(NetworkPlugin::Sdn), Scenario::default());
+        let stage = Stage::new("sdn-to-ovn", shape(CniPlugin::Sdn), Scenario::default());
         let plan = stage.plan(&json!({"live": true})).await.expect("a plan");
         let warnings = plan.warnings.join("\n");
         assert_eq!(plan.blockers, [""; 0]);

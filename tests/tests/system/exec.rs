@@ -33,8 +33,8 @@ impl Containers for Shell {
         self.ran().push(command.join(" "));
         async move {
             match command[0].as_str() {
-                "hello" => Some(Output::said(format!("{}/{container} {}\n", pod["metadata"]["name"], command[1]))),
-                "big" => Some(Output::said(vec![b'x'; 200_000])),
+                "hello" => Some(Output::success(format!("{}/{container} {}\n", pod["metadata"]["name"], command[1]))),
+                "big" => Some(Output::success(vec![b'x'; 200_000])),
                 "fail" => Some(Output { stdout: b"some\n".to_vec(), stderr: b"no such server\n".to_vec(), code: 7 }),
                 "hang" => std::future::pending().await,
                 _ => None,

@@ -10,7 +10,7 @@ use windlass_activities::update::pool::AwaitPool;
 use windlass_activities::update::release::Release;
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::{Activity, ActivityContext, Attempt, Clock, CommandId, RunId, Timestamp, TokioClock};
-use windlass_sim::scenario::{Refusal, When, WorldFault};
+use windlass_sim::scenario::{PayloadFailure, When, WorldFault};
 use windlass_sim::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, MACHINECONFIGPOOLS, MACHINES, NODES};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
@@ -227,7 +227,8 @@ fn an_operator_that_stays_degraded() {
 
 #[test]
 fn an_update_that_is_refused() {
-    let fault = WorldFault::UpdateRefused { when: after(0.0), reason: Refusal::RetrievePayload, version: None, minutes: None };
+    let fault =
+        WorldFault::UpdateRefused { when: after(0.0), reason: PayloadFailure::RetrievePayload, version: None, minutes: None };
     let refused = |sim: &Sim| {
         let version = sim.store().get(&CLUSTERVERSIONS, None, "version").unwrap();
         lasts(&version, "ReleaseAccepted", "False", 0, sim)

@@ -3,7 +3,7 @@
 use chrono::{DateTime, TimeZone as _, Utc};
 use serde_json::{Value, json};
 use windlass_engine::{Event, Record};
-use windlass_sim::shape::{Credentials, CredentialsMode, NetworkPlugin};
+use windlass_sim::shape::{CcoMode, CniPlugin, CredentialsShape};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Ending, Stage, on_paused_time};
 
@@ -53,7 +53,7 @@ fn a_run_that_starts_on_friday_changes_nothing_before_sunday() {
     let cluster = json!({"wanted": "newest", "pause_days": 14, "terms": terms()});
     assert_eq!(early_writes("cluster-update", &cluster, &pools, ClusterShape::default()), none);
     let network = json!({"windows": windows()});
-    let sdn = ClusterShape { network: NetworkPlugin::Sdn, ..ClusterShape::default() };
+    let sdn = ClusterShape { network: CniPlugin::Sdn, ..ClusterShape::default() };
     assert_eq!(early_writes("sdn-to-ovn", &network, &["etcd-backup", "prepare-nodes", "switch-network"], sdn), none);
 }
 
@@ -67,7 +67,7 @@ fn opened_at(history: &[Record], wanted: &str) -> Option<DateTime<Utc>> {
 fn people_are_asked_before_the_window_and_the_plan_shows_the_wait() {
     on_paused_time(async {
         // Credentials that a person keeps are prepared for each minor release.
-        let credentials = Credentials { mode: CredentialsMode::Manual, root_secret: false, ..Credentials::default() };
+        let credentials = CredentialsShape { mode: CcoMode::Manual, root_secret: false, ..CredentialsShape::default() };
         let shape = ClusterShape { credentials, ..ClusterShape::default() };
         let stage = Stage::beginning_at(friday(), "eus-update", shape, Scenario::default());
         let mut input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": terms()});

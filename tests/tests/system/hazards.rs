@@ -16,7 +16,7 @@ use windlass_engine::{
     Update, Worker, WorkerOptions,
 };
 use windlass_sim::hazards::{self, Hazard};
-use windlass_sim::store::Resource;
+use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, MACHINECONFIGS, MACHINES, NODES, PODS};
 use windlass_sim::{ClusterShape, Sim, SimClock};
 
@@ -78,7 +78,7 @@ fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
     object["status"]["conditions"].as_array()?.iter().find(|condition| condition["type"] == kind)
 }
 
-fn any(sim: &Sim, resource: &Resource, judge: fn(&Value) -> bool) -> bool {
+fn any(sim: &Sim, resource: &ResourceType, judge: fn(&Value) -> bool) -> bool {
     sim.store().list(resource).iter().any(|object| judge(object))
 }
 

@@ -3,7 +3,7 @@
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use windlass_engine::control::Action;
-use windlass_sim::shape::NetworkPlugin;
+use windlass_sim::shape::CniPlugin;
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{NODENETWORKCONFIGURATIONPOLICIES as POLICIES, NODES};
 use windlass_sim::{ClusterShape, Scenario};
@@ -18,7 +18,7 @@ fn policy(name: &str, interface: &str, kind: &str) -> Value {
 
 /// Hosts whose default route leads over a bond of two, and two policies, of which one holds the bond.
 fn shape() -> ClusterShape {
-    let shape = ClusterShape { network: NetworkPlugin::Sdn, health_check_minutes: None, ..ClusterShape::default() };
+    let shape = ClusterShape { network: CniPlugin::Sdn, health_check_minutes: None, ..ClusterShape::default() };
     let mut shape = shape.with_nodes("3+2").expect("a shape");
     for node in ["master-0", "master-1", "master-2", "worker-0", "worker-1"] {
         shape.objects.push(json!({"apiVersion": "nmstate.io/v1beta1", "kind": "NodeNetworkState", "metadata": {"name": node},

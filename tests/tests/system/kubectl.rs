@@ -9,12 +9,12 @@ use anyhow::{Context, Result, bail, ensure};
 use chrono::DateTime;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use windlass_sim::api::Budget;
+use windlass_sim::api::BudgetAllowance;
 use windlass_sim::scenario::Scenario;
 use windlass_sim::store::resources::{
     CLUSTEROPERATORS, CLUSTERVERSIONS, CONFIGMAPS, DEPLOYMENTS, MACHINECONFIGPOOLS, NAMESPACES, NODES, PDBS, PODS,
 };
-use windlass_sim::{ApiService, ClusterShape, Server, Sim, SimClock, Store};
+use windlass_sim::{ApiService, ClusterShape, Sim, SimClock, SimServer, Store};
 
 /// Virtual seconds a second: pods with a grace period of half a minute are gone at once.
 const SPEED: f64 = 600.0;
@@ -22,7 +22,7 @@ const SPEED: f64 = 600.0;
 struct Rig {
     store: Store,
     service: ApiService,
-    server: Server,
+    server: SimServer,
     home: TempDir,
 }
 
@@ -47,7 +47,7 @@ impl Rig {
         // Some kubectls are dispatchers that run the kubectl of the server's version.
         service.set_version("v1.32.4");
         let home = tempfile::tempdir()?;
-        let server = Server::start(service.clone(), &home.path().join("sim"), 0).await?;
+        let server = SimServer::start(service.clone(), &home.path().join("sim"), 0).await?;
         Ok(Some(Self { store, service, server, home }))
     }
 
@@ -180,7 +180,7 @@ fn populate(store: &Store) -> Result<()> {
         &PDBS,
         json!({ "metadata": { "name": "web", "namespace": "shop" }, "spec": { "minAvailable": 1, "selector": selector } }),
     )?;
-    let status = Budget::of(store, &pdb)?.status(&pdb);
+    let status = BudgetAllowance::of(store, &pdb)?.status(&pdb);
     store.modify(&PDBS, Some("shop"), "web", |pdb| pdb["status"] = status)?;
     Ok(())
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use windlass_engine::control::Action;
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Json, RunEnd};
 use windlass_sim::check::CloudBaseline;
-use windlass_sim::openstack::{CloudObject, Kind, OpenStack, Owner};
+use windlass_sim::openstack::{CloudKind, CloudObject, CloudOwner, OpenStack};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{KURYRNETWORKS, NETWORKS_CONFIG, NETWORKS_OPERATOR, SERVICES};
 use windlass_sim::{ClusterShape, Scenario};
@@ -111,8 +111,8 @@ struct Obstacle {
     mend: fn(&Stage),
 }
 
-fn ours(stage: &Stage, kind: Kind) -> CloudObject {
-    let found = cloud(stage).objects().into_iter().find(|object| object.kind == kind && object.owner == Some(Owner::Kuryr));
+fn ours(stage: &Stage, kind: CloudKind) -> CloudObject {
+    let found = cloud(stage).objects().into_iter().find(|object| object.kind == kind && object.owner == Some(CloudOwner::Kuryr));
     found.expect("Kuryr has one of each kind")
 }
 
@@ -158,21 +158,22 @@ fn meets(obstacle: &Obstacle) {
 /// F47.
 #[test]
 fn a_load_balancer_that_is_being_changed_is_waited_for() {
-    let hold = |stage: &Stage| cloud(stage).hold_load_balancer(&ours(stage, Kind::LoadBalancer).id, Duration::from_secs(20 * 60));
+    let hold =
+        |stage: &Stage| cloud(stage).hold_load_balancer(&ours(stage, CloudKind::LoadBalancer).id, Duration::from_secs(20 * 60));
     meets(&Obstacle { stage: hold, asks: None, mend: |_| {} });
 }
 
 /// F47. Seen to fail with the state after the deletion not looked at.
 #[test]
 fn a_load_balancer_that_breaks_when_it_is_deleted_is_shown_to_a_person() {
-    let fail = |stage: &Stage| cloud(stage).fail_deletion(&ours(stage, Kind::LoadBalancer).id);
+    let fail = |stage: &Stage| cloud(stage).fail_deletion(&ours(stage, CloudKind::LoadBalancer).id);
     meets(&Obstacle { stage: fail, asks: Some("went into ERROR instead of being deleted"), mend: |_| {} });
 }
 
 /// Octavia then shows it without its tags. Seen to fail with the tag looked at before the state.
 #[test]
 fn a_load_balancer_that_goes_while_it_is_read_is_gone() {
-    let stage = |stage: &Stage| cloud(stage).go_while_read(&ours(stage, Kind::LoadBalancer).id);
+    let stage = |stage: &Stage| cloud(stage).go_while_read(&ours(stage, CloudKind::LoadBalancer).id);
     meets(&Obstacle { stage, asks: None, mend: |_| {} });
 }
 
@@ -181,15 +182,17 @@ fn a_load_balancer_that_goes_while_it_is_read_is_gone() {
 fn a_port_of_somebody_else_in_a_network_of_kuryrs_is_shown_to_a_person() {
     let stage = |stage: &Stage| {
         let is_pods = |object: &&CloudObject| {
-            object.kind == Kind::Port && object.owner == Some(Owner::Kuryr) && object.object["device_owner"] == "trunk:subport"
+            object.kind == CloudKind::Port
+                && object.owner == Some(CloudOwner::Kuryr)
+                && object.object["device_owner"] == "trunk:subport"
         };
         let port = cloud(stage).objects().iter().find(is_pods).expect("a pod has a port").clone();
-        cloud(stage).change(Kind::Port, &port.id, |port| port["tags"] = json!(["somebody"]));
+        cloud(stage).change(CloudKind::Port, &port.id, |port| port["tags"] = json!(["somebody"]));
     };
     let mend = |stage: &Stage| {
-        let tags = ours(stage, Kind::Network).object["tags"].clone();
+        let tags = ours(stage, CloudKind::Network).object["tags"].clone();
         for port in cloud(stage).objects().into_iter().filter(|object| object.object["tags"] == json!(["somebody"])) {
-            cloud(stage).change(Kind::Port, &port.id, |port| port["tags"] = tags.clone());
+            cloud(stage).change(CloudKind::Port, &port.id, |port| port["tags"] = tags.clone());
         }
     };
     meets(&Obstacle { stage, asks: Some("do not have the tag"), mend });
@@ -199,13 +202,13 @@ fn a_port_of_somebody_else_in_a_network_of_kuryrs_is_shown_to_a_person() {
 #[test]
 fn what_lost_the_tag_since_it_was_captured_is_not_deleted() {
     let stage = |stage: &Stage| {
-        let group = ours(stage, Kind::SecurityGroup);
-        cloud(stage).change(Kind::SecurityGroup, &group.id, |group| group["tags"] = json!(["somebody"]));
+        let group = ours(stage, CloudKind::SecurityGroup);
+        cloud(stage).change(CloudKind::SecurityGroup, &group.id, |group| group["tags"] = json!(["somebody"]));
     };
     let mend = |stage: &Stage| {
-        let tags = ours(stage, Kind::SubnetPool).object["tags"].clone();
+        let tags = ours(stage, CloudKind::SubnetPool).object["tags"].clone();
         for group in cloud(stage).objects().into_iter().filter(|object| object.object["tags"] == json!(["somebody"])) {
-            cloud(stage).change(Kind::SecurityGroup, &group.id, |group| group["tags"] = tags.clone());
+            cloud(stage).change(CloudKind::SecurityGroup, &group.id, |group| group["tags"] = tags.clone());
         }
     };
     meets(&Obstacle { stage, asks: Some("does not have the tag"), mend });
@@ -223,13 +226,15 @@ fn networks_go_although_nothing_names_them_any_more() {
         assert_eq!(stage.ending(), Ending::AtGates(vec!["switch-network".to_owned()]));
         // The cluster's objects are gone, and the networks have other names and no pool: only the first list knows them.
         let is_namespaces = |object: &CloudObject| {
-            object.kind == Kind::Network && object.owner == Some(Owner::Kuryr) && object.object["name"].to_string().contains('/')
+            object.kind == CloudKind::Network
+                && object.owner == Some(CloudOwner::Kuryr)
+                && object.object["name"].to_string().contains('/')
         };
         assert!(cloud(&stage).objects().iter().any(is_namespaces));
         for network in cloud(&stage).objects().into_iter().filter(is_namespaces) {
-            cloud(&stage).change(Kind::Network, &network.id, |network| network["name"] = json!("renamed"));
+            cloud(&stage).change(CloudKind::Network, &network.id, |network| network["name"] = json!("renamed"));
             cloud(&stage)
-                .change(Kind::Subnet, text(&network.object["subnets"][0]), |subnet| subnet["subnetpool_id"] = Value::Null);
+                .change(CloudKind::Subnet, text(&network.object["subnets"][0]), |subnet| subnet["subnetpool_id"] = Value::Null);
         }
         let store = stage.sim.store();
         for network in store.list(&KURYRNETWORKS) {
@@ -252,8 +257,8 @@ fn a_cloud_that_keeps_the_tunnels_from_the_nodes_stops_it_before_anything_change
     on_paused_time(async {
         let Proof { workflow, input, approvals, shape, .. } = from_kuryr();
         let stage = Stage::new(workflow, shape, Scenario::default());
-        for group in cloud(&stage).objects().into_iter().filter(|object| object.kind == Kind::SecurityGroup) {
-            cloud(&stage).change(Kind::SecurityGroup, &group.id, |group| group["security_group_rules"] = json!([]));
+        for group in cloud(&stage).objects().into_iter().filter(|object| object.kind == CloudKind::SecurityGroup) {
+            cloud(&stage).change(CloudKind::SecurityGroup, &group.id, |group| group["security_group_rules"] = json!([]));
         }
         let words = "cloud openstack blocks UDP 6081 to master-0, master-1, master-2, worker-0, worker-1";
         let planned = stage.plan(&input).await.expect("a plan").blockers.join("; ");
@@ -271,7 +276,7 @@ fn the_installers_router_stays() {
         let Proof { mut shape, .. } = from_kuryr();
         shape.kuryr.own_router = false;
         let stage = at_the_gate(shape).await;
-        let routers = || cloud(&stage).objects().into_iter().filter(|object| object.kind == Kind::Router).count();
+        let routers = || cloud(&stage).objects().into_iter().filter(|object| object.kind == CloudKind::Router).count();
         let before = routers();
         assert!(stage.question("clean-up-kuryr").contains("the installer created it"), "{}", stage.question("clean-up-kuryr"));
         approve(&stage, vec!["clean-up-kuryr".to_owned()]).await;
@@ -441,12 +446,12 @@ fn a_service_that_gets_no_address_is_named_at_the_end() {
 
 /// The commands name exactly Kuryr's floating IPs and rules: not another cluster's, and not the rules that etcd depends on.
 fn names_what_stays(stage: &Stage) {
-    let (end, ip) = (follow_up(stage), ours(stage, Kind::FloatingIp));
+    let (end, ip) = (follow_up(stage), ours(stage, CloudKind::FloatingIp));
     says(&end, &format!("openstack --os-cloud openstack floating ip delete {}", ip.id));
     says(&end, "openstack --os-cloud openstack security group rule delete ");
     for one in cloud(stage).objects() {
-        if one.kind == Kind::FloatingIp {
-            assert_eq!(end.contains(&one.id), one.owner == Some(Owner::Kuryr), "{}: {end}", one.object);
+        if one.kind == CloudKind::FloatingIp {
+            assert_eq!(end.contains(&one.id), one.owner == Some(CloudOwner::Kuryr), "{}: {end}", one.object);
         }
         for rule in one.object["security_group_rules"].as_array().into_iter().flatten() {
             let from_kuryr = matches!(rule["remote_ip_prefix"].as_str(), Some("10.128.0.0/14" | "172.30.0.0/15"));
@@ -463,7 +468,7 @@ fn floating_ips_and_rules_that_stay_are_named_with_their_commands() {
         input["migration"]["cluster_network"] = json!([{"cidr": "10.200.0.0/14", "hostPrefix": 23}]);
         stage.start(&input, &approvals, None, None).await.expect("the stage works");
         names_what_stays(&stage);
-        says(&stage.question("clean-up-kuryr"), &ours(&stage, Kind::FloatingIp).id);
+        says(&stage.question("clean-up-kuryr"), &ours(&stage, CloudKind::FloatingIp).id);
         assert!(!format!("{:?}", stage.history()).contains("nothing of Kuryr"));
     });
 }
@@ -482,13 +487,15 @@ fn the_ports_of_a_distributed_router_do_not_stop_the_clean_up() {
 /// upstream: kuryr-namespace-networks
 #[test]
 fn a_network_without_its_object_is_found_by_its_pool_or_its_name() {
-    for (kind, field, old_names) in
-        [(Kind::Network, "name", false), (Kind::Subnet, "subnetpool_id", false), (Kind::Subnet, "subnetpool_id", true)]
-    {
+    for (kind, field, old_names) in [
+        (CloudKind::Network, "name", false),
+        (CloudKind::Subnet, "subnetpool_id", false),
+        (CloudKind::Subnet, "subnetpool_id", true),
+    ] {
         on_paused_time(async {
             let stage = stage_with(|shape| (shape.kuryr.forgotten_network, shape.kuryr.old_names) = (true, old_names));
             for one in cloud(&stage).objects() {
-                if one.kind == kind && one.owner == Some(Owner::Kuryr) && text(&one.object["name"]).contains('/') {
+                if one.kind == kind && one.owner == Some(CloudOwner::Kuryr) && text(&one.object["name"]).contains('/') {
                     cloud(&stage).change(kind, &one.id, |object| object[field] = Value::Null);
                 }
             }
@@ -537,7 +544,7 @@ fn a_network_that_an_earlier_release_missed_is_named_and_the_advice_works() {
         let stage = stage_with(|_| {});
         let miss_one = |inventory: &mut Value| drop(inventory["networks"].as_array_mut().expect("a list").pop());
         run(&stage, Some(Arc::new(EarlierRelease(miss_one)))).await;
-        says(&stage.last_failure(), &ours(&stage, Kind::Network).id);
+        says(&stage.last_failure(), &ours(&stage, CloudKind::Network).id);
         says(&stage.last_failure(), "windlass adopt-procedure kuryr-to-ovn");
         let Proof { workflow, mut input, mut approvals, .. } = from_kuryr();
         input["migration"]["adopt"] = json!(true);
@@ -554,9 +561,9 @@ fn a_network_that_an_earlier_release_missed_is_named_and_the_advice_works() {
 fn the_tag_alone_does_not_get_a_load_balancer_or_a_pool_deleted() {
     on_paused_time(async {
         let mut stage = stage_with(|_| {});
-        let tags = ours(&stage, Kind::SubnetPool).object["tags"].clone();
-        let tagged = [Kind::LoadBalancer, Kind::SubnetPool].map(|kind| {
-            let other = cloud(&stage).objects().into_iter().find(|one| one.kind == kind && one.owner != Some(Owner::Kuryr));
+        let tags = ours(&stage, CloudKind::SubnetPool).object["tags"].clone();
+        let tagged = [CloudKind::LoadBalancer, CloudKind::SubnetPool].map(|kind| {
+            let other = cloud(&stage).objects().into_iter().find(|one| one.kind == kind && one.owner != Some(CloudOwner::Kuryr));
             let id = other.expect("the project has others").id;
             cloud(&stage).change(kind, &id, |object| object["tags"] = tags.clone());
             id
@@ -575,8 +582,8 @@ fn a_router_that_only_kuryr_uses_is_deleted() {
     on_paused_time(async {
         let stage = stage_with(|_| {});
         for port in cloud(&stage).objects() {
-            if port.owner == Some(Owner::Cluster) && port.object["device_owner"] == "network:router_interface" {
-                cloud(&stage).change(Kind::Port, &port.id, |port| port["device_id"] = json!("another-router"));
+            if port.owner == Some(CloudOwner::Cluster) && port.object["device_owner"] == "network:router_interface" {
+                cloud(&stage).change(CloudKind::Port, &port.id, |port| port["device_id"] = json!("another-router"));
             }
         }
         run(&stage, None).await;

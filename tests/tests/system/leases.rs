@@ -15,7 +15,7 @@ use windlass_cluster::lease::{self, Claim, Held, Holder, LeaseError, Release, Ta
 use windlass_cluster::views::MachineConfigPool;
 use windlass_cluster::{Cluster, Patch, Settings};
 use windlass_engine::{ActivityError, Clock, Event, Registry, RunId, Timestamp, Until, Worker, WorkerOptions};
-use windlass_sim::faults::{ApiFault, Effect, Match, When};
+use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::store::resources::{LEASES, MACHINECONFIGPOOLS};
 use windlass_sim::{ClusterShape, FaultScript, Rng, Scenario, Sim, SimClock};
 use windlass_tests::{Ending, Stage, seeds};
@@ -208,8 +208,8 @@ async fn a_takeover_waits_until_the_last_write_of_the_other_has_landed() {
     let (ana, bo) = (Laptop::new(&sim, "ana@laptop-1", 0).await, Laptop::new(&sim, "bo@laptop-2", 0).await);
     let held = ana.start().await.expect("nobody holds it");
     let slow = Match { resource: Some(MACHINECONFIGPOOLS.qualified()), ..Match::default() };
-    let once = When { times: Some(1), ..When::default() };
-    sim.faults().add(FaultScript { api: vec![ApiFault { on: slow, when: once, effect: Effect::Delay { seconds: 29.0 } }] });
+    let once = FaultTrigger { times: Some(1), ..FaultTrigger::default() };
+    sim.faults().add(FaultScript { api: vec![ApiFault { on: slow, when: once, effect: FaultEffect::Delay { seconds: 29.0 } }] });
     let cluster = ana.cluster.clone();
     let writing = tokio::spawn(async move { write(&cluster, "ana").await });
     sleep(1).await;
@@ -254,8 +254,8 @@ async fn a_lease_that_can_not_be_read_stops_writes_and_nothing_else() {
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let held = ana.start().await.expect("nobody holds it");
     let looks = Match { resource: Some(LEASES.qualified()), ..Match::default() };
-    let busy = Effect::Status { code: 503, retry_after_seconds: None, applied: false };
-    sim.faults().add(FaultScript { api: vec![ApiFault { on: looks, when: When::default(), effect: busy }] });
+    let busy = FaultEffect::Status { code: 503, retry_after_seconds: None, applied: false };
+    sim.faults().add(FaultScript { api: vec![ApiFault { on: looks, when: FaultTrigger::default(), effect: busy }] });
     let error = ana.write("unknown").await.expect_err("nobody knows whose it is");
     assert_eq!((error.code.as_str(), error.kind), ("unreachable", windlass_engine::FailureKind::Transient), "{error}");
     assert!(ana.cluster.get::<MachineConfigPool>(None, "worker").await.is_ok(), "reads need no lease");
@@ -336,12 +336,12 @@ async fn a_lease_is_not_given_back_while_a_write_may_still_land() {
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let cut = |effect| {
         let on = Match { resource: Some(MACHINECONFIGPOOLS.qualified()), ..Match::default() };
-        FaultScript { api: vec![ApiFault { on, when: When { times: Some(1), ..When::default() }, effect }] }
+        FaultScript { api: vec![ApiFault { on, when: FaultTrigger { times: Some(1), ..FaultTrigger::default() }, effect }] }
     };
     for (effect, expect) in [
-        (Effect::ResetBefore, Release::RunsOut),
-        (Effect::ResetAfter, Release::RunsOut),
-        (Effect::Status { code: 409, retry_after_seconds: None, applied: false }, Release::GivenBack),
+        (FaultEffect::ResetBefore, Release::RunsOut),
+        (FaultEffect::ResetAfter, Release::RunsOut),
+        (FaultEffect::Status { code: 409, retry_after_seconds: None, applied: false }, Release::GivenBack),
     ] {
         let held = ana.start().await.expect("it is hers");
         sim.faults().add(cut(effect.clone()));
@@ -349,7 +349,7 @@ async fn a_lease_is_not_given_back_while_a_write_may_still_land() {
         assert_eq!(held.release().await.ok(), Some(expect), "{effect:?}");
     }
     let held = ana.start().await.expect("it is hers");
-    sim.faults().add(cut(Effect::ResetBefore));
+    sim.faults().add(cut(FaultEffect::ResetBefore));
     assert!(ana.write("lost").await.is_err());
     sleep(90).await;
     assert_eq!(held.release().await.ok(), Some(Release::GivenBack));
@@ -361,7 +361,7 @@ async fn a_missing_permission_is_named() {
     let sim = calm();
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let on = Match { resource: Some(LEASES.qualified()), verbs: vec![windlass_sim::api::Verb::Create], ..Match::default() };
-    sim.faults().add(FaultScript { api: vec![ApiFault { on, when: When::default(), effect: Effect::Forbidden }] });
+    sim.faults().add(FaultScript { api: vec![ApiFault { on, when: FaultTrigger::default(), effect: FaultEffect::Forbidden }] });
     let error = ana.start().await.err().expect("she may not");
     assert_eq!(error.to_string(), "permission missing: create leases.coordination.k8s.io in namespace windlass");
 }

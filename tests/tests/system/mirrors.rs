@@ -9,9 +9,9 @@ use tokio::process::Command;
 use windlass_cluster::replica::read_cluster;
 use windlass_cluster::{Cluster, Connection, Settings};
 use windlass_engine::replica::{ReplicaCopy, read_directory};
-use windlass_sim::faults::{ApiFault, Effect, Match, When};
+use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::store::resources::LEASES;
-use windlass_sim::{ClusterShape, FaultScript, Scenario, Server, Sim, SimClock};
+use windlass_sim::{ClusterShape, FaultScript, Scenario, Sim, SimClock, SimServer};
 use windlass_tests::{serve, windlass};
 
 /// Simulated seconds in a second.
@@ -24,7 +24,7 @@ const LONGEST: Duration = Duration::from_secs(120);
 struct Scene {
     dir: tempfile::TempDir,
     sim: Sim,
-    _server: Server,
+    _server: SimServer,
 }
 
 impl Scene {
@@ -187,7 +187,10 @@ async fn status_says_how_far_a_mirror_is_behind_and_why() {
 async fn without_the_permission_a_mirror_in_the_cluster_is_refused_or_lags() {
     let scene = Scene::new(&["--mirror", "cluster"]).await;
     let on = Match { resource: Some("secrets".to_owned()), namespace: Some("windlass".to_owned()), ..Match::default() };
-    scene.sim.faults().add(FaultScript { api: vec![ApiFault { on, when: When::default(), effect: Effect::Forbidden }] });
+    scene
+        .sim
+        .faults()
+        .add(FaultScript { api: vec![ApiFault { on, when: FaultTrigger::default(), effect: FaultEffect::Forbidden }] });
     let missing = "permission missing: list secrets in namespace windlass";
     let said = scene.expect(1, &["resume", "--mirror", "cluster"]).await;
     let next = "next: `windlass rbac WORKFLOW --mirror cluster` prints the roles that this login needs";

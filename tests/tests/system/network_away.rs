@@ -11,7 +11,7 @@ use windlass_engine::journal::{Journal, JournalError, MemoryJournal, Operational
 use windlass_engine::{Event, NewEvent, Record, RunId};
 use windlass_sim::Scenario;
 use windlass_sim::api::Verb;
-use windlass_sim::faults::{ApiFault, Effect, Match, When};
+use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_tests::migration::{each_rebooted, migrated, to_ovn};
 use windlass_tests::{Ending, Stage, on_paused_time};
 
@@ -81,8 +81,8 @@ fn stage() -> Stage {
     let nodes = ["worker-0", "worker-1", "master-0", "master-1", "master-2"];
     let slow = nodes.into_iter().zip(1_u8..).map(|(node, seconds)| ApiFault {
         on: Match { verbs: vec![Verb::Get], resource: Some("nodes".to_owned()), name: Some(node.to_owned()), ..Match::default() },
-        when: When::default(),
-        effect: Effect::Delay { seconds: f64::from(seconds) },
+        when: FaultTrigger::default(),
+        effect: FaultEffect::Delay { seconds: f64::from(seconds) },
     });
     Stage::new(proof.workflow, proof.shape, Scenario { api: slow.collect(), ..Scenario::default() })
 }

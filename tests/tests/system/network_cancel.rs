@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use windlass_engine::control::Action;
-use windlass_sim::shape::NetworkPlugin;
+use windlass_sim::shape::CniPlugin;
 use windlass_sim::store::resources::{MACHINEHEALTHCHECKS, NETWORKS_CONFIG};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Ending, Stage, on_paused_time};
@@ -22,7 +22,7 @@ enum Place {
 }
 
 fn stage() -> Stage {
-    let shape = ClusterShape { network: NetworkPlugin::Sdn, ..ClusterShape::default() };
+    let shape = ClusterShape { network: CniPlugin::Sdn, ..ClusterShape::default() };
     Stage::new("sdn-to-ovn", shape.with_nodes("3+2").expect("a shape"), Scenario::default())
 }
 

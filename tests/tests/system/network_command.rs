@@ -13,7 +13,7 @@ use tokio::process::Command;
 use windlass_engine::journal::{JournalReader, verify};
 use windlass_engine::{Event, Record};
 use windlass_sim::check::CloudBaseline;
-use windlass_sim::serve::Server;
+use windlass_sim::serve::SimServer;
 use windlass_sim::store::resources::MACHINEHEALTHCHECKS;
 use windlass_sim::{ClusterShape, Rng, Scenario, Sim, SimClock};
 use windlass_tests::migration::{from_kuryr, migrated_from_kuryr, migrated_to_ovn, to_ovn};
@@ -65,7 +65,7 @@ struct Place {
     sim: Sim,
     cloud: Option<CloudBaseline>,
     scratch: TempDir,
-    _server: Server,
+    _server: SimServer,
 }
 
 impl Place {

@@ -4,7 +4,7 @@ use serde_json::json;
 use windlass_sim::ClusterShape;
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::hazards::{self, NETWORK};
-use windlass_sim::shape::NetworkPlugin;
+use windlass_sim::shape::CniPlugin;
 use windlass_tests::{Ending, Stage, on_paused_time};
 
 /// What comes of it.
@@ -64,8 +64,8 @@ async fn wrong(number: u8, comes: &Comes) -> Option<String> {
     let hazard = hazards::numbered(number).expect("a hazard");
     (hazard.apply)(&mut shape);
     let (workflow, input) = match shape.network {
-        NetworkPlugin::Kuryr => ("kuryr-to-ovn", json!({"cloud": "openstack"})),
-        NetworkPlugin::Sdn | NetworkPlugin::Ovn => ("sdn-to-ovn", json!({})),
+        CniPlugin::Kuryr => ("kuryr-to-ovn", json!({"cloud": "openstack"})),
+        CniPlugin::Sdn | CniPlugin::Ovn => ("sdn-to-ovn", json!({})),
     };
     let scenario = (hazard.scenario)().resolved(&shape).expect("it names what there is");
     let stage = Stage::new(workflow, shape, scenario);

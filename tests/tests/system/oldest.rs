@@ -13,7 +13,7 @@ use serde_json::Value;
 use windlass_engine::journal::{DiskJournal, Journal, JournalOptions, JournalReader};
 use windlass_engine::{Event, Record};
 use windlass_sim::audit::AuditRecord;
-use windlass_sim::check::Baseline;
+use windlass_sim::check::ClusterBaseline;
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Stage, on_paused_time};
 
@@ -96,7 +96,7 @@ fn a_run_of_the_oldest_build_comes_to_its_end() {
         let Began { at, seed } = began();
         let shape = ClusterShape { seed, ..ClusterShape::default() };
         let stage = Stage::beginning_at(at, "eus-update", shape, Scenario::default());
-        let before = Baseline::of(&stage.sim);
+        let before = ClusterBaseline::of(&stage.sim);
         write_again(&stage, writes()).await;
         let dir = tempfile::tempdir().expect("a temporary folder");
         copy_of_log(dir.path());
@@ -109,7 +109,7 @@ fn a_run_of_the_oldest_build_comes_to_its_end() {
         assert!(whole.starts_with(&left), "nothing that was recorded is changed");
         let end = whole.last().map(|record| &record.event);
         assert!(matches!(end, Some(Event::RunCompleted { .. })), "{end:?}");
-        let violations = [before.check_update(&stage.sim, &["4.17.11", "4.18.5"]), before.check_given_back(&stage.sim)].concat();
+        let violations = [before.check_update(&stage.sim, &["4.17.11", "4.18.5"]), before.check_reverted(&stage.sim)].concat();
         assert!(violations.is_empty(), "{violations:?}");
         let effects = stage.effects();
         assert_eq!(effects.iter().collect::<BTreeSet<_>>().len(), effects.len(), "each effect once: {effects:#?}");

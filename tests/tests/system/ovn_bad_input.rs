@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use windlass_sim::kube_ovn::{Database, KubeOvn, KubeOvnShape};
+use windlass_sim::kube_ovn::{KubeOvn, KubeOvnShape, OvnDb};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{DEPLOYMENTS, NODES};
 use windlass_sim::{ClusterShape, Scenario};
@@ -38,11 +38,11 @@ fn ovn(stage: &Stage) -> &KubeOvn {
 fn kick_from_one(stage: &Stage) {
     let (ovn, clock) = (ovn(stage).clone(), stage.sim.clock().clone());
     tokio::spawn(async move {
-        let status = ovn.status("control-plane-2", Database::Northbound).await.expect("an answer");
+        let status = ovn.status("control-plane-2", OvnDb::Northbound).await.expect("an answer");
         let line = status.lines().find_map(|line| line.strip_prefix("Server ID: ")).expect("an id");
         let id = line.split(['(', ')']).nth(1).expect("a full id").to_owned();
         clock.sleep(Duration::from_secs(1)).await;
-        let words = ["ovn-appctl", "-t", Database::Northbound.control(), "cluster/kick", "OVN_Northbound", &id];
+        let words = ["ovn-appctl", "-t", OvnDb::Northbound.control(), "cluster/kick", "OVN_Northbound", &id];
         assert_eq!(ovn.exec("control-plane-0", &words).await.expect("an answer").code, 0);
     });
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use windlass_sim::ClusterShape;
-use windlass_sim::kube_ovn::{Database, KubeOvnShape, Selection};
+use windlass_sim::kube_ovn::{KubeOvnShape, MemberSelection, OvnDb};
 use windlass_tests::{
     Around, Ending, Proof, Stage, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply,
     repeat_every_activity,
@@ -58,7 +58,7 @@ fn replace_with_switch() -> Proof {
     let mut proof = replace();
     let label = "node-role.kubernetes.io/control-plane".to_owned();
     proof.shape.kube_ovn =
-        Some(KubeOvnShape { label, selection: Some(Selection::Both), monitor_member: 2, ..KubeOvnShape::talos() });
+        Some(KubeOvnShape { label, selection: Some(MemberSelection::Both), monitor_member: 2, ..KubeOvnShape::talos() });
     proof.approvals.push("switch-node-label".to_owned());
     proof
 }
@@ -103,7 +103,7 @@ async fn whole(stage: &Stage) {
         let list = kube_ovn.exec(&node, &["ovn-nbctl", "--no-leader-only", "ls-list"]).await.expect("a running pod");
         assert!(String::from_utf8_lossy(&list.stdout).contains("before"), "{node} has lost what was written: {list:?}");
     }
-    for database in Database::BOTH {
+    for database in OvnDb::BOTH {
         let kicks = kube_ovn.accepted_kicks();
         let kicks: Vec<_> = kicks.iter().filter(|((kicked, _), _)| *kicked == database).collect();
         assert!(kicks.len() == 1 && *kicks[0].1 == 1, "{database:?}: {kicks:?}");

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 use windlass_activities::ovn::Database;
 use windlass_activities::ovn::OvnNamespace;
 use windlass_activities::ovn::backup::BackUpDatabase;
-use windlass_sim::kube_ovn::real::Settings;
+use windlass_sim::kube_ovn::real::RealSettings;
 use windlass_tests::raft::real_raft;
 use windlass_tests::scene::Scene;
 
@@ -30,7 +30,7 @@ fn founded_of(copy: &str, folder: &Path) -> Result<String> {
 /// Seen to fail with: the leader's pod taken first; the schema left out of the copy.
 #[tokio::test]
 async fn a_database_is_founded_anew_of_its_copy() -> Result<()> {
-    let Some(raft) = real_raft(Settings::default()) else { return Ok(()) };
+    let Some(raft) = real_raft(RealSettings::default()) else { return Ok(()) };
     let scene = Scene::begin_real(raft).await?;
     for node in ["control-plane-0", "control-plane-1", "control-plane-2"] {
         let words = ["ovn-nbctl", "--timeout=5", "--no-leader-only", "--may-exist", "ls-add", "kept"];

@@ -11,7 +11,7 @@ use serde_json::json;
 use windlass_activities::update::health::{CommandProbe, HealthProbes, HttpProbe, ProbeHealth, PrometheusProbe};
 use windlass_cluster::{Cluster, Connection};
 use windlass_engine::{Activity as _, ActivityContext, Attempt, Clock, CommandId, FailureKind, RunId, Timestamp};
-use windlass_sim::{ClusterShape, Scenario, Server, Sim, SimClock};
+use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 
 const TOKEN: &str = "may-read-alerts";
 
@@ -31,7 +31,7 @@ impl Clock for Impatient {
 /// A cluster on loopback, behind TLS, whose alerts are behind a token.
 struct Rig {
     folder: tempfile::TempDir,
-    server: Server,
+    server: SimServer,
     cluster: Arc<Cluster>,
     _sim: Sim,
 }

@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
-use windlass_sim::kube_ovn::Database;
-use windlass_sim::kube_ovn::real::Settings;
+use windlass_sim::kube_ovn::OvnDb;
+use windlass_sim::kube_ovn::real::RealSettings;
 use windlass_tests::raft::{CASES, Pods, real_raft, until};
 
 async fn check(name: &str) -> Result<()> {
-    let Some(raft) = real_raft(Settings::default()) else { return Ok(()) };
+    let Some(raft) = real_raft(RealSettings::default()) else { return Ok(()) };
     let pods = Pods::new(raft.clone(), (1..=4).map(|node| raft.address(node)).collect())?;
     let case = CASES.iter().find(|case| case.name == name).context("there is such a case")?;
     assert_eq!((case.run)(&pods).await?, case.comes_out, "{name}");
@@ -68,11 +68,11 @@ fn processes(root: &Path) -> Result<usize> {
 /// Seen to fail with threads that are not told to end when what holds them is dropped.
 #[tokio::test]
 async fn nothing_is_left_when_it_is_dropped() -> Result<()> {
-    let Some(raft) = real_raft(Settings::default()) else { return Ok(()) };
+    let Some(raft) = real_raft(RealSettings::default()) else { return Ok(()) };
     let root = raft.root().to_owned();
     let pods = Pods::new(raft.clone(), (1..=2).map(|node| raft.address(node)).collect())?;
     pods.start(&[1, 2], &[1, 2]);
-    pods.members(Database::Northbound, &[1, 2]).await?;
+    pods.members(OvnDb::Northbound, &[1, 2]).await?;
     pods.suspend(2, true);
     assert_eq!(processes(&root)?, 4);
     drop((pods, raft));
@@ -87,7 +87,7 @@ const VICTIM: &str = "WINDLASS_TEST_VICTIM";
 /// Seen to fail with servers that are not tethered to the thread that started them.
 #[tokio::test]
 async fn nothing_outlives_a_process_that_is_killed() -> Result<()> {
-    let Some(raft) = real_raft(Settings::default()) else { return Ok(()) };
+    let Some(raft) = real_raft(RealSettings::default()) else { return Ok(()) };
     if std::env::var_os(VICTIM).is_some() {
         let pods = Pods::new(raft.clone(), vec![raft.address(1)])?;
         pods.start(&[1], &[1]);

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use windlass_sim::audit::Access;
+use windlass_sim::audit::AuditedAccess;
 use windlass_sim::kube_ovn::KubeOvnShape;
-use windlass_sim::shape::NetworkPlugin;
+use windlass_sim::shape::CniPlugin;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_tests::migration::{by_openstack, to_ovn};
 use windlass_tests::{Ending, Stage, windlass};
@@ -43,14 +43,14 @@ fn roles(args: &str) -> Vec<Value> {
 }
 
 /// Each verb on each object of the printed roles; no namespace or name stands for all.
-fn granted(args: &str) -> BTreeSet<Access> {
+fn granted(args: &str) -> BTreeSet<AuditedAccess> {
     let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
     let owned = |value: &Value| value.as_str().map(str::to_owned);
     let mut all = BTreeSet::new();
     for role in roles(args) {
         for rule in items(&role["rules"]) {
             for name in items(rule.get("resourceNames").unwrap_or(&json!([null]))) {
-                all.extend(items(&rule["verbs"]).iter().map(|verb| Access {
+                all.extend(items(&rule["verbs"]).iter().map(|verb| AuditedAccess {
                     verb: text(verb).to_owned(),
                     resource: qualified(text(&rule["apiGroups"][0]), text(&rule["resources"][0])),
                     namespace: owned(&role["metadata"]["namespace"]),
@@ -72,13 +72,13 @@ fn qualified(group: &str, resource: &str) -> String {
 }
 
 /// upstream: resource-names
-fn allows(grant: &Access, request: &Access) -> bool {
+fn allows(grant: &AuditedAccess, request: &AuditedAccess) -> bool {
     (&grant.verb, &grant.resource) == (&request.verb, &request.resource)
         && (grant.namespace.is_none() || grant.namespace == request.namespace)
         && (grant.name.is_none() || grant.name == request.name)
 }
 
-fn describe(access: &Access) -> String {
+fn describe(access: &AuditedAccess) -> String {
     let [namespace, name] = [&access.namespace, &access.name].map(|part| part.as_deref().unwrap_or("*"));
     format!("{} {} {namespace}/{name}", access.verb, access.resource)
 }
@@ -86,7 +86,7 @@ fn describe(access: &Access) -> String {
 /// Kinds whose objects have names that are known before the cluster is.
 const WELL_KNOWN: [&str; 6] = ["secrets", "configmaps", "namespaces", "leases", "clusterversions", "networks"];
 
-fn compare(args: &str, used: &BTreeSet<Access>) {
+fn compare(args: &str, used: &BTreeSet<AuditedAccess>) {
     let granted = granted(args);
     let missing = used.iter().filter(|request| !granted.iter().any(|grant| allows(grant, request)));
     let mut faults: Vec<String> = missing.map(|request| format!("missing: {}", describe(request))).collect();
@@ -106,7 +106,7 @@ fn compare(args: &str, used: &BTreeSet<Access>) {
 }
 
 /// What a whole run asks of its cluster.
-async fn used(shape: ClusterShape, workflow: &'static str, input: Value, approvals: &[&str]) -> BTreeSet<Access> {
+async fn used(shape: ClusterShape, workflow: &'static str, input: Value, approvals: &[&str]) -> BTreeSet<AuditedAccess> {
     let stage = Stage::new(workflow, shape, Scenario::calm());
     let approvals: Vec<String> = approvals.iter().map(|gate| (*gate).to_owned()).collect();
     stage.start(&input, &approvals, None, None).await.expect("the stage works");
@@ -114,7 +114,7 @@ async fn used(shape: ClusterShape, workflow: &'static str, input: Value, approva
     let mut used = stage.sim.audit().accesses();
     // The simulated server tells commands apart by what they do; a real one may ask for either verb for any of them.
     for command in used.clone().iter().filter(|access| access.resource == "pods/exec") {
-        used.extend(["get", "create"].map(|verb| Access { verb: verb.to_owned(), ..command.clone() }));
+        used.extend(["get", "create"].map(|verb| AuditedAccess { verb: verb.to_owned(), ..command.clone() }));
     }
     used
 }
@@ -166,9 +166,9 @@ async fn the_roles_follow_kube_ovn_into_its_namespace() {
     // The default namespace is tried first, and may be forbidden.
     all.retain(|access| describe(access) != "get deployments.apps kube-system/ovn-central");
     // RBAC takes the name of a list from its field selector; the audit only has names in paths.
-    let search = Access { verb: "list".to_owned(), resource: "deployments.apps".to_owned(), namespace: None, name: None };
+    let search = AuditedAccess { verb: "list".to_owned(), resource: "deployments.apps".to_owned(), namespace: None, name: None };
     assert!(all.remove(&search));
-    all.insert(Access { name: Some("ovn-central".to_owned()), ..search });
+    all.insert(AuditedAccess { name: Some("ovn-central".to_owned()), ..search });
     compare("ovn-central-remove --kube-ovn-namespace fabric", &all);
 }
 
@@ -177,20 +177,20 @@ const MIGRATION_GATES: [&str; 5] = ["adopt", "etcd-backup", "prepare-nodes", "sw
 #[tokio::test(start_paused = true)]
 async fn the_roles_of_migrations_are_what_they_use() {
     let on = |network| ClusterShape { network, egress: true, ..ClusterShape::default() };
-    let mut all = used(on(NetworkPlugin::Sdn), "sdn-to-ovn", json!({}), &MIGRATION_GATES).await;
+    let mut all = used(on(CniPlugin::Sdn), "sdn-to-ovn", json!({}), &MIGRATION_GATES).await;
     compare("sdn-to-ovn", &all);
     // One that is done already, and is looked at as one that was started by hand.
     all.extend(used(ClusterShape::default(), "sdn-to-ovn", json!({"adopt": true}), &MIGRATION_GATES).await);
     compare("sdn-to-ovn --with adopt-procedure", &all);
-    compare("ovn-to-sdn", &used(on(NetworkPlugin::Ovn), "ovn-to-sdn", json!({}), &MIGRATION_GATES).await);
-    let live = used(on(NetworkPlugin::Sdn), "sdn-to-ovn", json!({"live": true}), &["etcd-backup", "start-live-migration"]).await;
+    compare("ovn-to-sdn", &used(on(CniPlugin::Ovn), "ovn-to-sdn", json!({}), &MIGRATION_GATES).await);
+    let live = used(on(CniPlugin::Sdn), "sdn-to-ovn", json!({"live": true}), &["etcd-backup", "start-live-migration"]).await;
     let granted = granted("sdn-to-ovn --with live");
     assert_eq!(live.iter().find(|request| !granted.iter().any(|grant| allows(grant, request))), None);
     assert!(granted.iter().all(|grant| grant.resource != "pods/exec"), "a live migration needs no root on the nodes");
     let proof = by_openstack(to_ovn());
     compare("sdn-to-ovn --with openstack", &used(proof.shape, "sdn-to-ovn", proof.input, &MIGRATION_GATES).await);
     let by_ssh = json!({"reboot_by": {"ssh": {"user": "core"}}});
-    compare("sdn-to-ovn --with ssh", &used(on(NetworkPlugin::Sdn), "sdn-to-ovn", by_ssh, &MIGRATION_GATES).await);
+    compare("sdn-to-ovn --with ssh", &used(on(CniPlugin::Sdn), "sdn-to-ovn", by_ssh, &MIGRATION_GATES).await);
 }
 
 #[tokio::test(start_paused = true)]
@@ -201,7 +201,7 @@ async fn the_roles_of_a_migration_from_kuryr_are_what_it_uses() {
 }
 
 /// What the real command asks of a served cluster, its plan and its lease included.
-async fn used_by_command(args: &str) -> BTreeSet<Access> {
+async fn used_by_command(args: &str) -> BTreeSet<AuditedAccess> {
     let sim =
         Sim::start(ClusterShape::default(), Scenario::calm(), SimClock::new(chrono::Utc::now(), 1500.0)).expect("a cluster");
     let home = tempfile::tempdir().expect("a folder");

@@ -17,7 +17,7 @@ use windlass_engine::{
     OutcomeCheck, Registry,
 };
 use windlass_sim::Scenario;
-use windlass_sim::openstack::{CloudRecord, Kind, OpenStack};
+use windlass_sim::openstack::{CloudKind, CloudRecord, OpenStack};
 use windlass_sim::store::resources::{NETWORKS_CONFIG, NETWORKS_OPERATOR, NODES};
 use windlass_tests::migration::{by_openstack, each_rebooted, migrated, owed_if_begun, to_ovn};
 use windlass_tests::{
@@ -236,7 +236,7 @@ fn a_server_that_is_off_or_busy_is_left_alone() {
         for (status, task, kind) in
             [("ACTIVE", "image_snapshot", FailureKind::Transient), ("SHUTOFF", "", FailureKind::Permanent)]
         {
-            cloud(&stage).change(Kind::Server, host.id.as_str(), |server| {
+            cloud(&stage).change(CloudKind::Server, host.id.as_str(), |server| {
                 server["status"] = json!(status);
                 server["OS-EXT-STS:task_state"] = json!(task);
             });
@@ -256,7 +256,7 @@ fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
         let check = CheckServers { cloud: "openstack".to_owned() };
         assert_eq!(bench.attempt(&check).await.expect("it is looked at").blockers, Vec::<String>::new());
         let off = bench.servers().await.workers.remove(1);
-        cloud(&stage).change(Kind::Server, off.id.as_str(), |server| server["status"] = json!("SHUTOFF"));
+        cloud(&stage).change(CloudKind::Server, off.id.as_str(), |server| server["status"] = json!("SHUTOFF"));
         let name = |node: &str, provider: &str| {
             stage
                 .sim

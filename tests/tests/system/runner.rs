@@ -8,14 +8,14 @@ use windlass_runner::{
     ActiveWorker, ClusterAccess, ClusterEndpoint, FailureClass, GatePolicy, ResumeOptions, Resumed, Runner, Session,
     StartOptions, WorkflowInput,
 };
-use windlass_sim::check::Baseline;
+use windlass_sim::check::ClusterBaseline;
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::Stage;
 
 #[tokio::test(start_paused = true)]
 async fn an_interrupted_run_resumes_and_completes() {
     let cluster = Stage::new("eus-update", ClusterShape::default(), Scenario::calm());
-    let baseline = Baseline::of(&cluster.sim);
+    let baseline = ClusterBaseline::of(&cluster.sim);
     let access = ClusterAccess {
         endpoint: ClusterEndpoint::Client(kube::Client::new(cluster.sim.service(), "default")),
         settings: Settings::simulated(cluster.clock().clone()),

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use windlass_engine::Event;
-use windlass_sim::check::Baseline;
+use windlass_sim::check::ClusterBaseline;
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Ending, Stage};
 
@@ -10,7 +10,7 @@ use windlass_tests::{Ending, Stage};
 async fn health_check_writes(nodes: &str) -> Vec<String> {
     let shape = ClusterShape::default().with_nodes(nodes).expect("a shape");
     let stage = Stage::new("eus-update", shape, Scenario::calm());
-    let before = Baseline::of(&stage.sim);
+    let before = ClusterBaseline::of(&stage.sim);
     let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});
     let approvals = ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"].map(str::to_owned);
     stage.start(&input, &approvals, None, None).await.expect("the stage works");

@@ -7,17 +7,17 @@ use anyhow::{Context, Result, ensure};
 use chrono::Utc;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use windlass_sim::snapshot::Snapshot;
+use windlass_sim::snapshot::SnapshotFile;
 use windlass_sim::store::resources::{CLUSTERVERSIONS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, NODES, PDBS, PODS, SECRETS};
-use windlass_sim::store::{Resource, Store};
-use windlass_sim::{ClusterShape, Scenario, Server, Sim, SimClock};
+use windlass_sim::store::{ResourceType, Store};
+use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 
 /// What must not be found in any file.
 const SECRET: &str = "hunter2-correct-horse";
 
 struct Rig {
     sim: Sim,
-    server: Server,
+    server: SimServer,
     home: TempDir,
 }
 
@@ -87,7 +87,7 @@ fn text<'a>(object: &'a Value, at: &str) -> &'a str {
 }
 
 /// Some fields of all objects of a kind, in order.
-fn fields(store: &Store, resource: &Resource, paths: &[&str]) -> Vec<Vec<Value>> {
+fn fields(store: &Store, resource: &ResourceType, paths: &[&str]) -> Vec<Vec<Value>> {
     let fields = |object: &Value| paths.iter().map(|path| object.pointer(path).cloned().unwrap_or_default()).collect();
     let mut all: Vec<Vec<Value>> = store.list(resource).iter().map(|object| fields(object)).collect();
     all.sort_by_key(|fields| json!(fields).to_string());
@@ -116,8 +116,8 @@ async fn a_cluster_comes_back_from_its_snapshot() -> Result<()> {
     let file = std::fs::read_to_string(&path)?;
     assert!(!file.contains(SECRET) && !file.contains("managedFields") && !file.contains("quay.io/harbour"), "it leaks");
 
-    let copy = Rig::start(Snapshot::load(&path)?.shape(99)).await?;
-    let same = |resource: &Resource, paths: &[&str]| {
+    let copy = Rig::start(SnapshotFile::load(&path)?.shape(99)).await?;
+    let same = |resource: &ResourceType, paths: &[&str]| {
         let (one, other) = (fields(real.sim.store(), resource, paths), fields(copy.sim.store(), resource, paths));
         assert_eq!(one, other, "{}", resource.plural);
         assert!(!one.is_empty(), "{}", resource.plural);
@@ -193,7 +193,7 @@ async fn in_the_middle_of_an_update() -> Result<Rig> {
 async fn a_snapshot_taken_during_an_update_starts_with_the_update_completed() -> Result<()> {
     let real = in_the_middle_of_an_update().await?;
     let path = real.snapshot().await?;
-    let mut taken = Snapshot::load(&path)?;
+    let mut taken = SnapshotFile::load(&path)?;
     for version in taken.objects.iter_mut().filter(|object| object["kind"] == "ClusterVersion") {
         // The control plane's part may be over before the snapshot.
         version["status"]["history"][0]["state"] = json!("Partial");
@@ -229,12 +229,12 @@ async fn a_cluster_of_any_id_is_rehearsed_from_its_snapshot() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_file_that_is_no_snapshot_is_refused_with_the_place() -> Result<()> {
     let real = Rig::start(ClusterShape::default()).await?;
-    let good: Value = serde_json::to_value(Snapshot::load(&real.snapshot().await?)?)?;
+    let good: Value = serde_json::to_value(SnapshotFile::load(&real.snapshot().await?)?)?;
     let dir = tempfile::tempdir()?;
     let path = dir.path().join("cluster.yaml");
     let check = |content: &str, expect: &[&str]| {
         std::fs::write(&path, content).expect("a writable file");
-        let error = Snapshot::load(&path).map(|_| ()).expect_err("it is refused").to_string();
+        let error = SnapshotFile::load(&path).map(|_| ()).expect_err("it is refused").to_string();
         assert!(expect.iter().all(|part| error.contains(part)), "{error}");
     };
     let edited = |edit: &dyn Fn(&mut Value)| {
@@ -262,8 +262,8 @@ async fn a_file_that_is_no_snapshot_is_refused_with_the_place() -> Result<()> {
     check(&without("ClusterVersion"), &["it has no ClusterVersion"]);
     check(&without("MachineConfigPool"), &["it has no MachineConfigPool master"]);
     check(&without("Node"), &["its pool master has no nodes"]);
-    let zero = Snapshot::load(Path::new("/dev/zero")).map(|_| ()).expect_err("a file without an end is refused");
+    let zero = SnapshotFile::load(Path::new("/dev/zero")).map(|_| ()).expect_err("a file without an end is refused");
     assert!(zero.to_string().contains("more than 268435456 bytes"), "{zero}");
-    assert!(Snapshot::load(Path::new("no-such-file")).is_err_and(|e| e.to_string().contains("no-such-file: check the path")));
+    assert!(SnapshotFile::load(Path::new("no-such-file")).is_err_and(|e| e.to_string().contains("no-such-file: check the path")));
     Ok(())
 }

@@ -9,7 +9,7 @@ use windlass_activities::update::release::{Minor, Release};
 use windlass_activities::update::target::{CheckDisconnected, CheckRisks, ResolveTarget, SetUpstream, Target};
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::{Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, RunId, Timestamp, TokioClock};
-use windlass_sim::shape::{Credentials, CredentialsMode as Mode, Mirror};
+use windlass_sim::shape::{CcoMode as Mode, CredentialsShape, MirrorShape};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
 struct Bench {
@@ -104,8 +104,8 @@ fn another_update_server_is_set_and_given_back_unless_somebody_else_changed_it()
 fn a_disconnected_cluster_is_told_what_to_create() {
     paused(async {
         let mirror =
-            |source: &str| Mirror { source: source.into(), mirrors: vec!["mirror.example.com/ocp".into()], policy: false };
-        let check = async |mirrors: Vec<Mirror>, findings: usize| {
+            |source: &str| MirrorShape { source: source.into(), mirrors: vec!["mirror.example.com/ocp".into()], policy: false };
+        let check = async |mirrors: Vec<MirrorShape>, findings: usize| {
             let bench = Bench::new(ClusterShape { disconnected: true, mirrors, ..ClusterShape::default() }).await;
             let image = format!("quay.io/openshift-release-dev/ocp-release@sha256:{}", "ab".repeat(32));
             let found = bench.run(CheckDisconnected { release: Release::unnamed(image) }).await.unwrap();
@@ -120,7 +120,7 @@ fn a_disconnected_cluster_is_told_what_to_create() {
 #[test]
 fn a_cluster_with_hand_kept_credentials_permits_the_next_minor_once_it_is_told() {
     paused(async {
-        let credentials = Credentials { mode: Mode::Manual, root_secret: false, ..Credentials::default() };
+        let credentials = CredentialsShape { mode: Mode::Manual, root_secret: false, ..CredentialsShape::default() };
         let bench = Bench::new(ClusterShape { credentials, ..ClusterShape::default() }).await;
         let before = bench.run(ReadCredentials {}).await.unwrap();
         assert_eq!((before.mode, before.platform.as_str()), (CredentialsMode::Manual, "AWS"));

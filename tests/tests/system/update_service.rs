@@ -15,14 +15,14 @@ use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_cluster::{Cluster, Connection};
 use windlass_engine::{Activity as _, ActivityContext, ActivityError, Attempt, CommandId, RunId, SystemClock};
 use windlass_sim::shape::Extra;
-use windlass_sim::{ClusterShape, Scenario, Server, Sim, SimClock};
+use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 
 /// A cluster on loopback, and a service that is not its API server.
 struct Rig {
     sim: Sim,
     cluster: Arc<Cluster>,
     client: kube::Client,
-    server: Server,
+    server: SimServer,
     folder: tempfile::TempDir,
 }
 

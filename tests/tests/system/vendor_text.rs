@@ -37,7 +37,7 @@ fn row_000_range_that_is_none() {
 fn migrate(judge: impl Fn(&Stage)) {
     on_paused_time(async {
         let shape =
-            ClusterShape { network: shape::NetworkPlugin::Sdn, ..ClusterShape::default() }.with_nodes("3+2").expect("a shape");
+            ClusterShape { network: shape::CniPlugin::Sdn, ..ClusterShape::default() }.with_nodes("3+2").expect("a shape");
         let stage = Stage::new("sdn-to-ovn", shape, Scenario::default());
         let approvals = ["etcd-backup", "prepare-nodes", "switch-network"].map(str::to_owned);
         stage.start(&json!({}), &approvals, None, None).await.expect("the stage works");

@@ -7,8 +7,8 @@ use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 use windlass_engine::control::Action;
 use windlass_engine::{Event, Record};
-use windlass_sim::check::Baseline;
-use windlass_sim::scenario::{Refusal, When, WorldFault};
+use windlass_sim::check::ClusterBaseline;
+use windlass_sim::scenario::{PayloadFailure, When, WorldFault};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{Ending, Stage, on_paused_time};
 
@@ -55,7 +55,7 @@ fn scenario() -> Scenario {
         world: vec![
             WorldFault::UpdateRefused {
                 when: When::default(),
-                reason: Refusal::RetrievePayload,
+                reason: PayloadFailure::RetrievePayload,
                 version: None,
                 minutes: Some(25.0),
             },
@@ -119,7 +119,7 @@ fn weekends(history: &[Record]) -> Vec<(String, String)> {
 fn it_keeps_four_windows_and_ends_well() {
     on_paused_time(async {
         let stage = stage();
-        let baseline = Baseline::of(&stage.sim);
+        let baseline = ClusterBaseline::of(&stage.sim);
         stage.start(&input(), &approvals(), None, None).await.expect("the stage works");
         see_through(&stage).await;
         assert_eq!(stage.ending(), Ending::Completed);

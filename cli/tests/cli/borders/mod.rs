@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::mpsc::{Receiver, channel};
 
 use tokio::runtime::Runtime;
-use windlass_sim::{ClusterShape, Scenario, Server, Sim, SimClock};
+use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 
 use crate::support::{Place, Said};
 
@@ -26,7 +26,7 @@ const SECRETS: &str = "https://ana:S3CR3T@example.com/?sig=S3CR3T password=S3CR3
 struct TestCluster {
     place: Place,
     sim: Sim,
-    server: Server,
+    server: SimServer,
     runtime: Runtime,
 }
 

@@ -5,7 +5,7 @@ use windlass_engine::Event;
 use windlass_engine::journal::{Journal as _, JournalReader};
 use windlass_sim::store::Store;
 use windlass_sim::store::resources::ALL;
-use windlass_sim::{ApiService, Server, SimClock};
+use windlass_sim::{ApiService, SimClock, SimServer};
 
 use crate::borders::{MARK, SECRETS, TestCluster, expect, run, stored};
 use crate::support::{Place, Said, append, crafted, open};
@@ -69,7 +69,7 @@ fn every_field_of_every_object_stays_text_and_is_stored_without_secrets() {
             }
         }
         let dir = cluster.place.path("frozen");
-        let _server = cluster.runtime.block_on(async { Server::start(ApiService::new(store), &dir, 0).await }).unwrap();
+        let _server = cluster.runtime.block_on(async { SimServer::start(ApiService::new(store), &dir, 0).await }).unwrap();
         let run = |command: &str| run(&cluster.place, &format!("--kubeconfig frozen/kubeconfig {command}"));
         for command in ["preflight -v eus-update --to 4.18", "plan eus-update --to 4.18 --graph graph.json --requests"] {
             shown += usize::from(stays_text(&format!("{chosen:?}: {command}"), &run(command)));

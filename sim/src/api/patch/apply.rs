@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use super::super::request::ApiRequest;
 use super::fields::{self, Fields};
 use super::schema::{ListKind, list_kind};
-use crate::store::{ApiError, Cause, Resource};
+use crate::store::{ApiError, ResourceType, StatusCause};
 
 /// Who writes, through which part of the object, and when.
 #[derive(Clone, Debug)]
@@ -23,7 +23,7 @@ impl Manager {
 }
 
 /// One entry of `managedFields`.
-struct Entry {
+struct ManagedFieldsEntry {
     manager: String,
     operation: String,
     subresource: Option<String>,
@@ -31,7 +31,7 @@ struct Entry {
     fields: Fields,
 }
 
-impl Entry {
+impl ManagedFieldsEntry {
     fn is(&self, manager: &Manager, operation: &str) -> bool {
         self.manager == manager.name && self.operation == operation && self.subresource == manager.subresource
     }
@@ -49,7 +49,7 @@ impl Entry {
 
 /// The object as applying `config` leaves it; a conflict with other managers is an error unless forced.
 pub(in super::super) fn apply(
-    r: &Resource,
+    r: &ResourceType,
     current: Option<&Value>,
     config: &Value,
     manager: &Manager,
@@ -62,7 +62,7 @@ pub(in super::super) fn apply(
     keep_part(r, &mut config, manager.subresource.as_deref());
     let wanted = fields::stated(r, &config);
     let Some(current) = current else {
-        let mut own = Entry::new(manager, "Apply");
+        let mut own = ManagedFieldsEntry::new(manager, "Apply");
         own.fields = wanted;
         write_entries(r, &mut config, vec![own]);
         return Ok(config);
@@ -85,20 +85,20 @@ pub(in super::super) fn apply(
         }
     }
     let unchanged_since = before.filter(|e| e.fields == wanted).map(|e| e.time);
-    let own = Entry::new(manager, "Apply");
-    entries.push(Entry { fields: wanted, time: unchanged_since.unwrap_or(own.time.clone()), ..own });
+    let own = ManagedFieldsEntry::new(manager, "Apply");
+    entries.push(ManagedFieldsEntry { fields: wanted, time: unchanged_since.unwrap_or(own.time.clone()), ..own });
     write_entries(r, &mut object, entries);
     Ok(object)
 }
 
 /// Gives the manager what it made.
-pub(in super::super) fn note_creation(r: &Resource, new: &mut Value, manager: &Manager) {
-    let own = Entry { fields: fields::stated(r, new), ..Entry::new(manager, "Update") };
+pub(in super::super) fn note_creation(r: &ResourceType, new: &mut Value, manager: &Manager) {
+    let own = ManagedFieldsEntry { fields: fields::stated(r, new), ..ManagedFieldsEntry::new(manager, "Update") };
     write_entries(r, new, vec![own]);
 }
 
 /// Moves the ownership of what an update changed to its manager. Objects that nobody ever applied have no owners to keep.
-pub(in super::super) fn note_update(r: &Resource, old: &Value, new: &mut Value, manager: &Manager) {
+pub(in super::super) fn note_update(r: &ResourceType, old: &Value, new: &mut Value, manager: &Manager) {
     if old["metadata"]["managedFields"].as_array().is_none_or(Vec::is_empty) {
         return;
     }
@@ -120,13 +120,13 @@ pub(in super::super) fn note_update(r: &Resource, old: &Value, new: &mut Value, 
             own.fields.extend(changed);
             own.time = json!(manager.time);
         }
-        None => entries.push(Entry { fields: changed, ..Entry::new(manager, "Update") }),
+        None => entries.push(ManagedFieldsEntry { fields: changed, ..ManagedFieldsEntry::new(manager, "Update") }),
     }
     write_entries(r, new, entries);
 }
 
 /// An apply to the main resource leaves the status alone, and one to the status all else.
-fn keep_part(r: &Resource, config: &mut Value, subresource: Option<&str>) {
+fn keep_part(r: &ResourceType, config: &mut Value, subresource: Option<&str>) {
     let Some(map) = config.as_object_mut() else { return };
     match subresource {
         Some("status") => map.retain(|key, _| matches!(key.as_str(), "apiVersion" | "kind" | "metadata" | "status")),
@@ -136,7 +136,7 @@ fn keep_part(r: &Resource, config: &mut Value, subresource: Option<&str>) {
 }
 
 fn conflicts(
-    entries: &mut [Entry],
+    entries: &mut [ManagedFieldsEntry],
     current: &Value,
     config: &Value,
     wanted: &Fields,
@@ -160,20 +160,20 @@ fn conflicts(
     found
 }
 
-fn refusal(r: &Resource, conflicts: &[(String, fields::Path)]) -> ApiError {
+fn refusal(r: &ResourceType, conflicts: &[(String, fields::Path)]) -> ApiError {
     let version = r.api_version();
     let cause = |(owner, path): &(String, fields::Path)| {
-        Cause::new("FieldManagerConflict", fields::show(path), format!("conflict with {owner} using {version}"))
+        StatusCause::new("FieldManagerConflict", fields::show(path), format!("conflict with {owner} using {version}"))
     };
     let list: Vec<String> =
         conflicts.iter().map(|(owner, path)| format!("conflict with {owner} using {version}: {}", fields::show(path))).collect();
     // The details name neither the kind nor the object.
     let (n, s) = (conflicts.len(), if conflicts.len() == 1 { "" } else { "s" });
-    let causes: Vec<Cause> = conflicts.iter().map(cause).collect();
+    let causes: Vec<StatusCause> = conflicts.iter().map(cause).collect();
     ApiError::new(409, "Conflict", format!("Apply failed with {n} conflict{s}: {}", list.join(", "))).because(&causes)
 }
 
-fn merge<'a>(r: &Resource, live: &mut Value, config: &'a Value, names: &mut Vec<&'a str>) {
+fn merge<'a>(r: &ResourceType, live: &mut Value, config: &'a Value, names: &mut Vec<&'a str>) {
     match config {
         Value::Object(map) => {
             if !live.is_object() {
@@ -204,18 +204,18 @@ fn merge<'a>(r: &Resource, live: &mut Value, config: &'a Value, names: &mut Vec<
 }
 
 /// The managers of an object. One that was never applied belongs to whoever wrote it before.
-fn read_entries(r: &Resource, object: &Value, manager: &Manager) -> Vec<Entry> {
+fn read_entries(r: &ResourceType, object: &Value, manager: &Manager) -> Vec<ManagedFieldsEntry> {
     let entries = object["metadata"]["managedFields"].as_array();
     let Some(entries) = entries.filter(|e| !e.is_empty()) else {
         let fields = fields::stated(r, object);
         let subresource = None;
         let earlier = Manager { name: "before-first-apply".to_owned(), subresource, time: manager.time.clone() };
-        return vec![Entry { fields, ..Entry::new(&earlier, "Update") }];
+        return vec![ManagedFieldsEntry { fields, ..ManagedFieldsEntry::new(&earlier, "Update") }];
     };
     let text = |entry: &Value, key: &str| entry[key].as_str().unwrap_or_default().to_owned();
     entries
         .iter()
-        .map(|entry| Entry {
+        .map(|entry| ManagedFieldsEntry {
             manager: text(entry, "manager"),
             operation: text(entry, "operation"),
             subresource: entry["subresource"].as_str().map(str::to_owned),
@@ -225,8 +225,8 @@ fn read_entries(r: &Resource, object: &Value, manager: &Manager) -> Vec<Entry> {
         .collect()
 }
 
-fn write_entries(r: &Resource, object: &mut Value, entries: Vec<Entry>) {
-    let render = |entry: Entry| {
+fn write_entries(r: &ResourceType, object: &mut Value, entries: Vec<ManagedFieldsEntry>) {
+    let render = |entry: ManagedFieldsEntry| {
         let mut rendered = json!({
             "manager": entry.manager, "operation": entry.operation, "apiVersion": r.api_version(), "time": entry.time,
             "fieldsType": "FieldsV1", "fieldsV1": fields::encode(&entry.fields),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value, json};
 
 use super::schema::{ListKind, list_kind};
-use crate::store::Resource;
+use crate::store::ResourceType;
 
 /// A path to a field: steps `f:name`, `k:{"name":"x"}` (a list's item by key), `v:"x"` (an item of a set).
 pub(super) type Path = Vec<String>;
@@ -29,7 +29,7 @@ const UNMANAGED: &[&str] = &[
 ];
 
 /// The fields that an object states.
-pub(super) fn stated(r: &Resource, object: &Value) -> Fields {
+pub(super) fn stated(r: &ResourceType, object: &Value) -> Fields {
     let mut fields = Fields::new();
     collect(r, object, &mut Vec::new(), &mut Vec::new(), &mut fields);
     fields.retain(is_managed);
@@ -44,7 +44,7 @@ fn is_managed(path: &Path) -> bool {
     }
 }
 
-fn collect<'a>(r: &Resource, value: &'a Value, names: &mut Vec<&'a str>, path: &mut Path, fields: &mut Fields) {
+fn collect<'a>(r: &ResourceType, value: &'a Value, names: &mut Vec<&'a str>, path: &mut Path, fields: &mut Fields) {
     match value {
         Value::Object(map) if !map.is_empty() => {
             for (key, value) in map {

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 pub(super) use apply::{Manager, apply, note_creation, note_update};
 
-use crate::store::{ApiError, Resource};
+use crate::store::{ApiError, ResourceType};
 
 /// Media type of server-side apply.
 pub(super) const APPLY: &str = "application/apply-patch+yaml";
@@ -32,7 +32,7 @@ pub(super) enum PatchKind {
 
 impl PatchKind {
     /// The kind that a content type names; custom resources have no strategic merge.
-    pub(super) fn of(r: &Resource, content_type: &str) -> Result<Self, ApiError> {
+    pub(super) fn of(r: &ResourceType, content_type: &str) -> Result<Self, ApiError> {
         match content_type {
             JSON => Ok(Self::Json),
             MERGE => Ok(Self::Merge),
@@ -54,7 +54,7 @@ impl PatchKind {
 }
 
 /// The object as the patch leaves it; for all kinds but apply.
-pub(super) fn patched(r: &Resource, kind: PatchKind, current: &Value, patch: &Value) -> Result<Value, ApiError> {
+pub(super) fn patched(r: &ResourceType, kind: PatchKind, current: &Value, patch: &Value) -> Result<Value, ApiError> {
     let mut object = current.clone();
     match kind {
         PatchKind::Json => {

@@ -1,6 +1,6 @@
 //! How lists merge: the part of the schemas that patches need.
 
-use crate::store::{Resource, resources};
+use crate::store::{ResourceType, resources};
 
 /// How a list merges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub(super) enum ListKind {
 }
 
 /// How the list at `path` (field names, items left out) merges.
-pub(super) fn list_kind(r: &Resource, path: &[&str]) -> ListKind {
+pub(super) fn list_kind(r: &ResourceType, path: &[&str]) -> ListKind {
     match path {
         ["metadata", "finalizers"] => ListKind::Set,
         ["metadata", "ownerReferences"] => ListKind::Map(&["uid"]),

@@ -3,10 +3,10 @@
 use serde_json::{Map, Value};
 
 use super::schema::{ListKind, list_kind};
-use crate::store::{ApiError, Resource};
+use crate::store::{ApiError, ResourceType};
 
 /// Merges a strategic patch into an object.
-pub(super) fn merge(r: &Resource, object: &mut Value, patch: &Value) -> Result<(), ApiError> {
+pub(super) fn merge(r: &ResourceType, object: &mut Value, patch: &Value) -> Result<(), ApiError> {
     let Some(patch) = patch.as_object() else {
         return Err(ApiError::bad_request("error decoding patch: a strategic merge patch is a JSON object"));
     };
@@ -14,7 +14,7 @@ pub(super) fn merge(r: &Resource, object: &mut Value, patch: &Value) -> Result<(
 }
 
 struct Merger<'a> {
-    r: &'a Resource,
+    r: &'a ResourceType,
     path: Vec<&'a str>,
 }
 
@@ -125,7 +125,7 @@ mod tests {
     use crate::store::resources::{DEPLOYMENTS, NODES, PODS, SERVICES};
 
     #[expect(clippy::needless_pass_by_value, reason = "tables read better without ampersands")]
-    fn check(r: &Resource, current: Value, patch: Value, expect: Value) {
+    fn check(r: &ResourceType, current: Value, patch: Value, expect: Value) {
         let mut object = current;
         merge(r, &mut object, &patch).unwrap_or_else(|e| unreachable!("{patch}: {e}"));
         assert_eq!(object, expect, "{patch}");

@@ -10,20 +10,20 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use super::field_type::Type;
-use crate::store::{Cause, Resource};
+use super::field_type::FieldType;
+use crate::store::{ResourceType, StatusCause};
 
 /// What a field holds.
 #[derive(Clone, Debug, PartialEq)]
-enum Schema {
+enum FieldSchema {
     Any,
-    Scalar(Type),
-    Fields(BTreeMap<&'static str, Schema>),
-    List(Box<Schema>),
-    Map(Box<Schema>),
+    Scalar(FieldType),
+    Fields(BTreeMap<&'static str, FieldSchema>),
+    List(Box<FieldSchema>),
+    Map(Box<FieldSchema>),
 }
 
-static SCHEMAS: LazyLock<HashMap<&'static str, Schema>> = LazyLock::new(|| read(include_str!("fields.txt")));
+static SCHEMAS: LazyLock<HashMap<&'static str, FieldSchema>> = LazyLock::new(|| read(include_str!("fields.txt")));
 
 /// The fields of `metadata`, the same for every resource.
 const METADATA: [&str; 15] = [
@@ -47,8 +47,8 @@ const METADATA: [&str; 15] = [
 /// Removes the fields that the resource does not define, and names them.
 ///
 /// Those that the stored object has already stay: it may come from a newer release.
-pub(super) fn prune(r: &Resource, object: &mut Value, stored: Option<&Value>) -> Vec<String> {
-    let Some(Schema::Fields(fields)) = SCHEMAS.get(r.qualified().as_str()) else { return vec![] };
+pub(super) fn prune(r: &ResourceType, object: &mut Value, stored: Option<&Value>) -> Vec<String> {
+    let Some(FieldSchema::Fields(fields)) = SCHEMAS.get(r.qualified().as_str()) else { return vec![] };
     let mut unknown = Vec::new();
     for (key, value) in object.as_object_mut().into_iter().flatten() {
         let stored = stored.and_then(|stored| stored.get(key));
@@ -81,7 +81,7 @@ fn below(at: &str, key: &str) -> String {
 }
 
 /// The fields whose values have another type than the resource defines.
-pub(super) fn mistyped(r: &Resource, object: &Value) -> Vec<Cause> {
+pub(super) fn mistyped(r: &ResourceType, object: &Value) -> Vec<StatusCause> {
     let mut causes = Vec::new();
     if let Some(schema) = SCHEMAS.get(r.qualified().as_str()) {
         schema.check(object, "", &mut causes);
@@ -89,7 +89,7 @@ pub(super) fn mistyped(r: &Resource, object: &Value) -> Vec<Cause> {
     causes
 }
 
-impl Schema {
+impl FieldSchema {
     fn prune(&self, value: &mut Value, stored: Option<&Value>, at: &str, unknown: &mut Vec<String>) {
         match (self, value) {
             (Self::Fields(fields), value @ Value::Object(_)) => {
@@ -114,7 +114,7 @@ impl Schema {
         }
     }
 
-    fn check(&self, value: &Value, at: &str, causes: &mut Vec<Cause>) {
+    fn check(&self, value: &Value, at: &str, causes: &mut Vec<StatusCause>) {
         if value.is_null() {
             return;
         }
@@ -134,13 +134,13 @@ impl Schema {
             (Self::List(schema), Value::Array(items)) => {
                 items.iter().enumerate().for_each(|(index, value)| schema.check(value, &format!("{at}[{index}]"), causes));
             }
-            (Self::Fields(_) | Self::Map(_), _) => causes.extend(Type::Object.refuse(at, value)),
-            (Self::List(_), _) => causes.extend(Type::List.refuse(at, value)),
+            (Self::Fields(_) | Self::Map(_), _) => causes.extend(FieldType::Object.refuse(at, value)),
+            (Self::List(_), _) => causes.extend(FieldType::List.refuse(at, value)),
         }
     }
 }
 
-fn read(text: &'static str) -> HashMap<&'static str, Schema> {
+fn read(text: &'static str) -> HashMap<&'static str, FieldSchema> {
     let mut rest = text;
     let mut schemas = HashMap::new();
     while let Some(start) = rest.find('{') {
@@ -152,23 +152,23 @@ fn read(text: &'static str) -> HashMap<&'static str, Schema> {
 }
 
 /// Reads what a field holds, and moves past it.
-fn node(rest: &mut &'static str) -> Schema {
-    const MARKS: [(&str, Schema); 5] = [
-        ("*", Schema::Any),
-        ("?", Schema::Scalar(Type::Bool)),
-        ("#", Schema::Scalar(Type::Integer)),
-        ("@", Schema::Scalar(Type::Time)),
-        ("%", Schema::Scalar(Type::IntOrText)),
+fn node(rest: &mut &'static str) -> FieldSchema {
+    const MARKS: [(&str, FieldSchema); 5] = [
+        ("*", FieldSchema::Any),
+        ("?", FieldSchema::Scalar(FieldType::Bool)),
+        ("#", FieldSchema::Scalar(FieldType::Integer)),
+        ("@", FieldSchema::Scalar(FieldType::Time)),
+        ("%", FieldSchema::Scalar(FieldType::IntOrText)),
     ];
     if let Some(after) = rest.strip_prefix('{') {
         *rest = after;
-        return Schema::Fields(fields(rest));
+        return FieldSchema::Fields(fields(rest));
     }
     for (mark, list) in [("[]", true), ("<>", false)] {
         if let Some(after) = rest.strip_prefix(mark) {
             *rest = after;
             let item = Box::new(node(rest));
-            return if list { Schema::List(item) } else { Schema::Map(item) };
+            return if list { FieldSchema::List(item) } else { FieldSchema::Map(item) };
         }
     }
     for (mark, schema) in MARKS {
@@ -177,10 +177,10 @@ fn node(rest: &mut &'static str) -> Schema {
             return schema;
         }
     }
-    Schema::Scalar(Type::Text)
+    FieldSchema::Scalar(FieldType::Text)
 }
 
-fn fields(rest: &mut &'static str) -> BTreeMap<&'static str, Schema> {
+fn fields(rest: &mut &'static str) -> BTreeMap<&'static str, FieldSchema> {
     let mut fields = BTreeMap::new();
     loop {
         *rest = rest.trim_start();
@@ -216,7 +216,7 @@ mod tests {
 
     #[test]
     fn unknown_fields_go_and_are_named() {
-        let check = |r: &Resource, mut object: Value, stored: Option<&Value>, expect: &[&str]| {
+        let check = |r: &ResourceType, mut object: Value, stored: Option<&Value>, expect: &[&str]| {
             assert_eq!(prune(r, &mut object, stored), expect, "{object}");
             assert_eq!(prune(r, &mut object, stored), [""; 0], "{object}");
         };

@@ -3,12 +3,12 @@
 use chrono::{DateTime, Utc};
 use serde_json::Value;
 
-use crate::controllers::Cx;
+use crate::controllers::ReconcileContext;
 use crate::rng::Rng;
 use crate::store::resources::CLUSTEROPERATORS;
-use crate::world::json::{Said, set_condition, text};
+use crate::world::json::{ConditionValue, set_condition, text};
 use crate::world::network::Network;
-use crate::world::operators::Operator;
+use crate::world::operators::PayloadOperator;
 
 /// Seconds that operators take to recover once all pods are connected again.
 const RECOVERS_IN: std::ops::Range<u64> = 120..360;
@@ -26,10 +26,10 @@ pub(super) enum Connectivity {
 
 impl Connectivity {
     /// Lets operators fail and recover; returns when a pending recovery is due.
-    pub(super) fn follow(&mut self, cx: &Cx<'_>, rng: &mut Rng) -> Option<DateTime<Utc>> {
+    pub(super) fn follow(&mut self, cx: &ReconcileContext<'_>, rng: &mut Rng) -> Option<DateTime<Utc>> {
         let running = Network::read(cx.store).running;
         let split = !cx.shared.both_plugins
-            && cx.shared.plugins.iter().any(|(node, plugin)| *plugin != running && cx.mirror.nodes.contains_key(node));
+            && cx.shared.plugins.iter().any(|(node, plugin)| *plugin != running && cx.informer.nodes.contains_key(node));
         let next = match *self {
             Self::Full | Self::Recovering(_) if split => Self::Split,
             Self::Split if !split => Self::Recovering(cx.in_seconds(rng.range(RECOVERS_IN))),
@@ -46,19 +46,19 @@ impl Connectivity {
     }
 }
 
-fn set_health(cx: &Cx<'_>, name: &str, well: bool) {
-    if cx.shared.board.degraded(name) {
+fn set_health(cx: &ReconcileContext<'_>, name: &str, well: bool) {
+    if cx.shared.faults.degraded(name) {
         return;
     }
-    let Some(operator) = Operator::named(name) else { return };
+    let Some(operator) = PayloadOperator::named(name) else { return };
     cx.modify(&CLUSTEROPERATORS, None, name, |object: &mut Value| {
         let version = object["status"]["versions"].as_array().into_iter().flatten().find(|v| v["name"] == "operator");
         let [available, _, _] = operator.healthy(version.map_or("", |v| text(v, "/version")), 0, 0);
         let (available, degraded) = if well {
-            (Said::new("True", "AsExpected", available), Said::no())
+            (ConditionValue::new("True", "AsExpected", available), ConditionValue::no())
         } else {
             let why = "pods on other nodes can't be reached";
-            (Said::new("False", "Unreachable", why), Said::new("True", "Unreachable", why))
+            (ConditionValue::new("False", "Unreachable", why), ConditionValue::new("True", "Unreachable", why))
         };
         set_condition(object, "Available", &available, cx.now);
         set_condition(object, "Degraded", &degraded, cx.now);

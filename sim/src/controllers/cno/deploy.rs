@@ -3,43 +3,43 @@
 use serde_json::{Value, json};
 
 use super::spec::Spec;
-use crate::controllers::Cx;
+use crate::controllers::ReconcileContext;
 use crate::store::Preconditions;
 use crate::store::resources::{CONFIGMAPS, DAEMONSETS, NAMESPACES, NODENETWORKSTATES};
-use crate::world::json::{Said, annotate, text};
+use crate::world::json::{ConditionValue, annotate, text};
 use crate::world::network::{PROBED_MTU, default_host_mtu};
-use crate::world::shape::NetworkPlugin;
+use crate::world::shape::CniPlugin;
 use crate::world::workloads::daemon_set_object;
 
 const MULTUS: (&str, &str) = ("openshift-multus", "multus");
 
 /// The operator's DaemonSets for a plugin. Only clusters that are copied from a snapshot have the second one.
-fn sets(plugin: NetworkPlugin) -> impl Iterator<Item = (&'static str, &'static str)> {
+fn sets(plugin: CniPlugin) -> impl Iterator<Item = (&'static str, &'static str)> {
     let (namespace, on_nodes) = plugin.daemon_set();
     let control_plane = match plugin {
-        NetworkPlugin::Ovn => Some("ovnkube-master"),
-        NetworkPlugin::Sdn => Some("sdn-controller"),
-        NetworkPlugin::Kuryr => None,
+        CniPlugin::Ovn => Some("ovnkube-master"),
+        CniPlugin::Sdn => Some("sdn-controller"),
+        CniPlugin::Kuryr => None,
     };
     std::iter::once(on_nodes).chain(control_plane).map(move |set| (namespace, set))
 }
 
 fn all_sets() -> impl Iterator<Item = (&'static str, &'static str)> {
-    NetworkPlugin::ALL.into_iter().flat_map(sets).chain([MULTUS])
+    CniPlugin::ALL.into_iter().flat_map(sets).chain([MULTUS])
 }
 
 /// Deploys the plugins that are needed and removes the others; their namespaces stay.
-pub(super) fn apply(cx: &mut Cx<'_>, previous: &Spec, spec: &Spec) {
+pub(super) fn apply(cx: &mut ReconcileContext<'_>, previous: &Spec, spec: &Spec) {
     cx.shared.both_plugins = spec.is_live();
     if previous.plugin() != spec.plugin() {
         cx.shared.switched = Some(cx.now);
         cx.shared.wake("disruptions");
     }
-    if NetworkPlugin::ALL.into_iter().all(|plugin| previous.deploys(plugin) == spec.deploys(plugin)) {
+    if CniPlugin::ALL.into_iter().all(|plugin| previous.deploys(plugin) == spec.deploys(plugin)) {
         return;
     }
     cx.shared.wake("kubelets");
-    for plugin in NetworkPlugin::ALL {
+    for plugin in CniPlugin::ALL {
         if spec.deploys(plugin) {
             let (namespace, set) = plugin.daemon_set();
             cx.create(
@@ -71,23 +71,24 @@ pub(super) fn is_ready(set: &Value) -> bool {
 }
 
 /// `Progressing`, if one of the operator's DaemonSets is rolling out or lacks a pod.
-pub(super) fn rollout(cx: &Cx<'_>) -> Option<Said> {
+pub(super) fn rollout(cx: &ReconcileContext<'_>) -> Option<ConditionValue> {
     all_sets().find_map(|(namespace, name)| {
         let set = cx.store.get(&DAEMONSETS, Some(namespace), name)?;
         let is_done = set["metadata"]["generation"] == set["status"]["observedGeneration"] && is_ready(&set);
-        (!is_done).then(|| Said::new("True", "Deploying", format!("DaemonSet \"/{namespace}/{name}\" is not available")))
+        (!is_done)
+            .then(|| ConditionValue::new("True", "Deploying", format!("DaemonSet \"/{namespace}/{name}\" is not available")))
     })
 }
 
 /// The MTU that the operator probed when it was installed.
-pub(super) fn probed_mtu(cx: &Cx<'_>) -> u64 {
+pub(super) fn probed_mtu(cx: &ReconcileContext<'_>) -> u64 {
     let probed = cx.store.get(&CONFIGMAPS, Some(PROBED_MTU.0), PROBED_MTU.1);
     probed.and_then(|map| text(&map, "/data/mtu").parse().ok()).unwrap_or_else(|| default_host_mtu(cx.shared.shape.network))
 }
 
 /// The MTU of the default route on the operator's own host, a control-plane node.
-pub(super) fn host_mtu(cx: &Cx<'_>) -> u64 {
-    let reported = cx.mirror.masters.iter().find_map(|node| {
+pub(super) fn host_mtu(cx: &ReconcileContext<'_>) -> u64 {
+    let reported = cx.informer.masters.iter().find_map(|node| {
         let object = cx.store.get(&NODENETWORKSTATES, None, node)?;
         let state = &object["status"]["currentState"];
         let route = state["routes"]["running"].as_array()?.iter().find(|route| route["destination"] == "0.0.0.0/0")?;

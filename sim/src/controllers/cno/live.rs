@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 
 use super::spec::Spec;
 use super::{deploy, release, subnets};
-use crate::controllers::Cx;
+use crate::controllers::ReconcileContext;
 use crate::store::resources::{DAEMONSETS, INFRASTRUCTURES, MACHINECONFIGPOOLS, MACHINECONFIGS, PODS};
 use crate::world::graph::ordinal;
-use crate::world::json::{Said, condition, condition_is, has_annotation, name, namespace, text};
+use crate::world::json::{ConditionValue, condition, condition_is, has_annotation, name, namespace, text};
 use crate::world::network::{CLUSTER, IN_PROGRESS, LIVE_ANNOTATION, overhead};
 use crate::world::pools::{has_routable_mtu, prepared_for};
-use crate::world::shape::NetworkPlugin::{self, Ovn, Sdn};
+use crate::world::shape::CniPlugin::{self, Ovn, Sdn};
 
 /// The first minor release that knows the annotation.
 pub(super) const SINCE: u64 = 15;
@@ -31,9 +31,9 @@ const POOL_DEGRADED: &str = "MachineConfigPoolDegraded";
 const POOLS_UPDATING: &str = "MachineConfigPoolsUpdating";
 const EGRESS_ROUTER: &str = "pod.network.openshift.io/assign-macvlan";
 
-type Conditions = Vec<(&'static str, Said)>;
+type Conditions = Vec<(&'static str, ConditionValue)>;
 
-pub(super) fn is_requested(cx: &Cx<'_>, config: &Value) -> bool {
+pub(super) fn is_requested(cx: &ReconcileContext<'_>, config: &Value) -> bool {
     has_annotation(config, LIVE_ANNOTATION) && ordinal(&release(cx)) >= SINCE
 }
 
@@ -46,12 +46,12 @@ fn is_starting(config: &Value) -> bool {
 }
 
 /// Refuses to start; nothing is checked once the migration is in progress.
-pub(super) fn validate(cx: &Cx<'_>, config: &Value, spec: &Spec) -> Result<(), String> {
+pub(super) fn validate(cx: &ReconcileContext<'_>, config: &Value, spec: &Spec) -> Result<(), String> {
     if !is_starting(config) {
         return Ok(());
     }
     let refuse = |why: &str| Err(format!("network type live migration is {why}"));
-    if !matches!(NetworkPlugin::named(text(config, "/spec/networkType")), Some(Ovn | Sdn)) {
+    if !matches!(CniPlugin::named(text(config, "/spec/networkType")), Some(Ovn | Sdn)) {
         return refuse("only supported for OVNKubernetes and OpenShiftSDN CNI");
     }
     if release(cx) < SELF_MANAGED_SINCE {
@@ -76,7 +76,7 @@ pub(super) fn validate(cx: &Cx<'_>, config: &Value, spec: &Spec) -> Result<(), S
 }
 
 /// Writes the step that the conditions call for into the operator's spec.
-pub(super) fn advance(cx: &Cx<'_>, config: &Value, spec: &mut Spec) -> Result<(), &'static str> {
+pub(super) fn advance(cx: &ReconcileContext<'_>, config: &Value, spec: &mut Spec) -> Result<(), &'static str> {
     if !is_in_progress(config) {
         return Ok(());
     }
@@ -109,7 +109,7 @@ pub(super) fn advance(cx: &Cx<'_>, config: &Value, spec: &mut Spec) -> Result<()
 }
 
 /// The MTU that fits both overlays.
-fn routable_mtu(cx: &Cx<'_>, status: &Value) -> Value {
+fn routable_mtu(cx: &ReconcileContext<'_>, status: &Value) -> Value {
     status.pointer("/migration/mtu").cloned().unwrap_or_else(|| {
         let from = status["clusterNetworkMTU"].as_u64().unwrap_or(0);
         let to = if status["networkType"] == Ovn.name() { from } else { from.saturating_sub(overhead(Ovn) - overhead(Sdn)) };
@@ -118,20 +118,24 @@ fn routable_mtu(cx: &Cx<'_>, status: &Value) -> Value {
 }
 
 /// The conditions to set now, or why the migration can't start.
-pub(super) fn conditions(cx: &Cx<'_>, config: &Value, spec: &Spec) -> Result<Conditions, String> {
+pub(super) fn conditions(cx: &ReconcileContext<'_>, config: &Value, spec: &Spec) -> Result<Conditions, String> {
     validate(cx, config, spec)?;
     let (overall, steps) = if is_starting(config) {
         (
-            Said::new("True", "NetworkTypeMigrationStarted", "Network type migration is started"),
-            Said::new("False", "NetworkTypeMigrationInitialized", "network operator initialize network type migration status"),
+            ConditionValue::new("True", "NetworkTypeMigrationStarted", "Network type migration is started"),
+            ConditionValue::new(
+                "False",
+                "NetworkTypeMigrationInitialized",
+                "network operator initialize network type migration status",
+            ),
         )
     } else if let Some(progress) = is_in_progress(config).then(|| progress(cx, config, spec)).flatten() {
         return Ok(progress);
     } else {
         // Also when the annotation is set and nothing was ever migrated.
         (
-            Said::new("False", "NetworkTypeMigrationCompleted", "Network type migration is completed"),
-            Said::new("Unknown", "NetworkTypeMigrationNotInProgress", "Network type migration is not in progress"),
+            ConditionValue::new("False", "NetworkTypeMigrationCompleted", "Network type migration is completed"),
+            ConditionValue::new("Unknown", "NetworkTypeMigrationNotInProgress", "Network type migration is not in progress"),
         )
     };
     let steps = [MTU_READY, AVAILABLE, IN_USE, PURGED].map(|kind| (kind, steps.clone()));
@@ -139,11 +143,11 @@ pub(super) fn conditions(cx: &Cx<'_>, config: &Value, spec: &Spec) -> Result<Con
 }
 
 /// How far the steps are; none when the migration is complete.
-fn progress(cx: &Cx<'_>, config: &Value, spec: &Spec) -> Option<Conditions> {
+fn progress(cx: &ReconcileContext<'_>, config: &Value, spec: &Spec) -> Option<Conditions> {
     let pools = cx.store.list(&MACHINECONFIGPOOLS);
     let first = |kind| pools.iter().find(|pool| condition_is(pool, kind, "True")).map(|pool| name(pool));
-    let degraded = |pool| Said::new("False", POOL_DEGRADED, format!("MachineConfig Pool {pool} is degraded"));
-    let updating = |pool| Said::new("False", POOLS_UPDATING, format!("MachineConfigPools {pool} is updating"));
+    let degraded = |pool| ConditionValue::new("False", POOL_DEGRADED, format!("MachineConfig Pool {pool} is degraded"));
+    let updating = |pool| ConditionValue::new("False", POOLS_UPDATING, format!("MachineConfigPools {pool} is updating"));
     if let Some(unstable) = first("Degraded").map(degraded).or_else(|| first("Updating").map(updating)) {
         return Some(vec![(IN_USE, unstable.clone()), (MTU_READY, unstable)]);
     }
@@ -151,18 +155,18 @@ fn progress(cx: &Cx<'_>, config: &Value, spec: &Spec) -> Option<Conditions> {
     let applied = |matches: &dyn Fn(&Value) -> bool| {
         let current = |pool: &Value| cx.store.get(&MACHINECONFIGS, None, text(pool, "/status/configuration/name"));
         if pools.iter().all(|pool| current(pool).is_some_and(|rendered| matches(&rendered))) {
-            Said::new("True", "MachineConfigApplied", "The desired MachineConfig is applied to cluster")
+            ConditionValue::new("True", "MachineConfigApplied", "The desired MachineConfig is applied to cluster")
         } else {
-            Said::new("False", "MachineConfigNotApplied", "The desired MachineConfig is not applied to cluster")
+            ConditionValue::new("False", "MachineConfigNotApplied", "The desired MachineConfig is not applied to cluster")
         }
     };
     let (target, original) = if config["spec"]["networkType"] == Sdn.name() { (Sdn, Ovn) } else { (Ovn, Sdn) };
     let sets = cx.store.list(&DAEMONSETS);
     let mut needed = [Ovn, Sdn].into_iter().filter(|plugin| *plugin == target || !spec.target().is_empty());
-    let deployed = || Said::new("True", "TargetCNIDeployed", format!("{} is deployed", target.name()));
+    let deployed = || ConditionValue::new("True", "TargetCNIDeployed", format!("{} is deployed", target.name()));
     let purged = absent(&sets, original).map_or_else(
-        || Said::new("False", "OriginalCNINotPurged", "The original CNI plugin is running in the cluster"),
-        |message| Said::new("True", "OriginalCNIPurged", message),
+        || ConditionValue::new("False", "OriginalCNINotPurged", "The original CNI plugin is running in the cluster"),
+        |message| ConditionValue::new("True", "OriginalCNIPurged", message),
     );
     let steps = vec![
         (IN_USE, applied(&|rendered| prepared_for(rendered) == Some(target) && !has_routable_mtu(rendered))),
@@ -174,15 +178,15 @@ fn progress(cx: &Cx<'_>, config: &Value, spec: &Spec) -> Option<Conditions> {
 }
 
 /// The message for a plugin whose namespace has no DaemonSet; an administrator's own counts, too.
-fn absent(sets: &[Arc<Value>], plugin: NetworkPlugin) -> Option<String> {
+fn absent(sets: &[Arc<Value>], plugin: CniPlugin) -> Option<String> {
     let (within, _) = plugin.daemon_set();
     sets.iter().all(|set| namespace(set) != within).then(|| format!("No daemonSet running in the namespace {within}"))
 }
 
-fn unavailable(sets: &[Arc<Value>], plugin: NetworkPlugin) -> Option<Said> {
+fn unavailable(sets: &[Arc<Value>], plugin: CniPlugin) -> Option<ConditionValue> {
     if let Some(message) = absent(sets, plugin) {
-        return Some(Said::new("False", "TargetCNINotDeployed", message));
+        return Some(ConditionValue::new("False", "TargetCNINotDeployed", message));
     }
     let set = sets.iter().find(|set| namespace(set) == plugin.daemon_set().0 && !deploy::is_ready(set))?;
-    Some(Said::new("False", "TargetCNINotReady", format!("DaemonSet {} is not ready", name(set))))
+    Some(ConditionValue::new("False", "TargetCNINotReady", format!("DaemonSet {} is not ready", name(set))))
 }

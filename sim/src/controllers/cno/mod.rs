@@ -14,15 +14,15 @@ use chrono::{DateTime, Utc};
 use semver::Version;
 use serde_json::Value;
 
-use super::mirror::News;
-use super::{Controller, Cx, earlier};
+use super::informer::ChangeSet;
+use super::{Controller, ReconcileContext, earlier};
 use crate::rng::Rng;
 use crate::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, NETWORKS_CONFIG, NETWORKS_OPERATOR};
 use crate::world::egress::{self, Conversion};
 use crate::world::graph::{ordinal, parse};
-use crate::world::json::{Said, set_condition, text};
+use crate::world::json::{ConditionValue, set_condition, text};
 use crate::world::network::CLUSTER;
-use crate::world::shape::NetworkPlugin;
+use crate::world::shape::CniPlugin;
 use connectivity::Connectivity;
 use spec::Spec;
 
@@ -45,10 +45,10 @@ pub(super) struct Cno {
     /// When `network.operator` is applied next.
     due: Option<DateTime<Utc>>,
     /// Why it was not applied.
-    refusal: Option<Said>,
+    refusal: Option<ConditionValue>,
     /// The conditions as they were reported last.
-    degraded: Said,
-    progressing: Said,
+    degraded: ConditionValue,
+    progressing: ConditionValue,
     connectivity: Connectivity,
 }
 
@@ -60,13 +60,13 @@ impl Cno {
             applied: None,
             due: None,
             refusal: None,
-            degraded: Said::no(),
-            progressing: Said::no(),
+            degraded: ConditionValue::no(),
+            progressing: ConditionValue::no(),
             connectivity: Connectivity::Full,
         }
     }
 
-    fn sync(&mut self, cx: &mut Cx<'_>) {
+    fn sync(&mut self, cx: &mut ReconcileContext<'_>) {
         let config = cx.store.get(&NETWORKS_CONFIG, None, CLUSTER);
         let (Some(config), Some(operator)) = (config, cx.store.get(&NETWORKS_OPERATOR, None, CLUSTER)) else { return };
         let mut spec = Spec(operator["spec"].clone());
@@ -93,13 +93,19 @@ impl Cno {
         if !is_due || degraded.is_some() || !spec.target().is_empty() || live::is_in_progress(&config) {
             self.due = earlier(self.due, Some(cx.in_seconds(RESYNC)));
         }
-        if !cx.shared.board.degraded(NETWORK) {
+        if !cx.shared.faults.degraded(NETWORK) {
             report(cx, "Degraded", &mut self.degraded, degraded);
         }
         self.seen = spec.0;
     }
 
-    fn apply(&mut self, cx: &mut Cx<'_>, config: &Value, previous: &Spec, spec: &mut Spec) -> Result<(), Said> {
+    fn apply(
+        &mut self,
+        cx: &mut ReconcileContext<'_>,
+        config: &Value,
+        previous: &Spec,
+        spec: &mut Spec,
+    ) -> Result<(), ConditionValue> {
         *spec = accept(cx, previous, spec, &config["status"])?;
         self.applied = Some(spec.clone());
         deploy::apply(cx, previous, spec);
@@ -113,7 +119,7 @@ impl Cno {
         let rollout = live::is_in_progress(config).then(|| deploy::rollout(cx)).flatten();
         if live::is_requested(cx, config) && rollout.is_none() {
             let conditions = live::conditions(cx, config, spec).map_err(|why| {
-                Said::new("True", "StatusError", format!("Could not update cluster configuration status: {why}"))
+                ConditionValue::new("True", "StatusError", format!("Could not update cluster configuration status: {why}"))
             })?;
             for (kind, condition) in conditions {
                 set_condition(&mut updated, kind, &condition, cx.now);
@@ -133,12 +139,12 @@ impl Controller for Cno {
         "cno"
     }
 
-    fn concerns(&self, news: &News) -> bool {
-        news.of(&NETWORKS_CONFIG) || news.of(&NETWORKS_OPERATOR) || !news.nodes.is_empty()
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
+        change_set.of(&NETWORKS_CONFIG) || change_set.of(&NETWORKS_OPERATOR) || !change_set.nodes.is_empty()
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
-        let changed = cx.news.of(&NETWORKS_CONFIG) || cx.news.of(&NETWORKS_OPERATOR);
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
+        let changed = cx.change_set.of(&NETWORKS_CONFIG) || cx.change_set.of(&NETWORKS_OPERATOR);
         if changed || self.applied.is_none() || self.due.is_some_and(|at| at <= cx.now) {
             self.sync(cx);
             // Still due only if one of the two objects was deleted.
@@ -148,14 +154,15 @@ impl Controller for Cno {
     }
 }
 
-fn release(cx: &Cx<'_>) -> Version {
+fn release(cx: &ReconcileContext<'_>) -> Version {
     let version = cx.store.get(&CLUSTERVERSIONS, None, "version");
     parse(version.as_deref().map_or(cx.shared.shape.version.as_str(), |v| text(v, "/status/desired/version")))
 }
 
 /// Copies `network.config` into the operator's spec; a live migration does so step by step.
-fn merge(cx: &Cx<'_>, config: &Value, spec: &mut Spec) -> Result<(), Said> {
-    let failed = |reason, what: &str, why: &str| Said::new("True", reason, format!("{what} ({why}). {EDIT_CONFIG} to fix."));
+fn merge(cx: &ReconcileContext<'_>, config: &Value, spec: &mut Spec) -> Result<(), ConditionValue> {
+    let failed =
+        |reason, what: &str, why: &str| ConditionValue::new("True", reason, format!("{what} ({why}). {EDIT_CONFIG} to fix."));
     let invalid = |why: String| failed("InvalidClusterConfig", "The cluster configuration is invalid", &why);
     subnets::validate_cluster(&config["spec"]).map_err(invalid)?;
     if live::is_requested(cx, config) {
@@ -174,10 +181,10 @@ fn merge(cx: &Cx<'_>, config: &Value, spec: &mut Spec) -> Result<(), Said> {
 }
 
 /// The spec with its defaults, if it is valid and safe to apply.
-fn accept(cx: &Cx<'_>, previous: &Spec, spec: &Spec, status: &Value) -> Result<Spec, Said> {
+fn accept(cx: &ReconcileContext<'_>, previous: &Spec, spec: &Spec, status: &Value) -> Result<Spec, ConditionValue> {
     let minor = ordinal(&release(cx));
     let list = |errors: Vec<String>| (!errors.is_empty()).then(|| format!("invalid configuration: [{}]", errors.join(" ")));
-    let refuse = |message: String| Err(Said::new("True", "InvalidOperatorConfig", message));
+    let refuse = |message: String| Err(ConditionValue::new("True", "InvalidOperatorConfig", message));
     if let Some(why) = list(validate::settings(spec, minor)) {
         return refuse(format!("The operator configuration is invalid ({why}). {EDIT_OPERATOR} to fix."));
     }
@@ -193,27 +200,27 @@ fn accept(cx: &Cx<'_>, previous: &Spec, spec: &Spec, status: &Value) -> Result<S
     Ok(filled)
 }
 
-fn convert_egress(cx: &Cx<'_>, previous: &Spec, spec: &Spec) -> Result<(), String> {
+fn convert_egress(cx: &ReconcileContext<'_>, previous: &Spec, spec: &Spec) -> Result<(), String> {
     if spec.target().is_empty() {
         // The other plugin's CRDs exist only during a migration, and take their objects with them.
-        let mut unused = NetworkPlugin::ALL.into_iter().filter(|plugin| !previous.target().is_empty() && !spec.deploys(*plugin));
+        let mut unused = CniPlugin::ALL.into_iter().filter(|plugin| !previous.target().is_empty() && !spec.deploys(*plugin));
         return unused.try_for_each(|plugin| egress::forget(cx.store, plugin)).map_err(|error| error.to_string());
     }
     let minor = ordinal(&release(cx));
     let features = &spec.0["migration"]["features"];
     let conversion = Conversion { store: cx.store, features, minor, platform: cx.shared.shape.platform };
-    let converted = match NetworkPlugin::named(spec.target()) {
-        Some(NetworkPlugin::Kuryr) | None => return Err(format!("{} is not a target of a migration", spec.target())),
+    let converted = match CniPlugin::named(spec.target()) {
+        Some(CniPlugin::Kuryr) | None => return Err(format!("{} is not a target of a migration", spec.target())),
         Some(_) if minor >= CONVERTS_AFTER_SWITCH && spec.target() != spec.network_type() => Ok(()),
-        Some(NetworkPlugin::Ovn) => conversion.forward(),
-        Some(NetworkPlugin::Sdn) => conversion.back(previous.deploys(NetworkPlugin::Sdn)),
+        Some(CniPlugin::Ovn) => conversion.forward(),
+        Some(CniPlugin::Sdn) => conversion.back(previous.deploys(CniPlugin::Sdn)),
     };
     converted.map_err(|error| error.to_string())
 }
 
 /// Writes a condition that changed to `network.operator` and to the ClusterOperator; none is `False`.
-fn report(cx: &Cx<'_>, kind: &str, reported: &mut Said, condition: Option<Said>) {
-    let condition = condition.unwrap_or_else(Said::no);
+fn report(cx: &ReconcileContext<'_>, kind: &str, reported: &mut ConditionValue, condition: Option<ConditionValue>) {
+    let condition = condition.unwrap_or_else(ConditionValue::no);
     if *reported != condition {
         for (resource, name) in [(&NETWORKS_OPERATOR, CLUSTER), (&CLUSTEROPERATORS, NETWORK)] {
             cx.modify(resource, None, name, |o| set_condition(o, kind, &condition, cx.now));

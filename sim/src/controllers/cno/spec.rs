@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::world::json::{put, text};
 use crate::world::network::overhead;
-use crate::world::shape::NetworkPlugin;
+use crate::world::shape::CniPlugin;
 
 /// Bytes of each packet that encryption between pods takes.
 const IPSEC_OVERHEAD: u64 = 46;
@@ -40,8 +40,8 @@ impl Spec {
     }
 
     /// The default plugin, unless it is a third party's.
-    pub(super) fn plugin(&self) -> Option<NetworkPlugin> {
-        NetworkPlugin::named(self.network_type())
+    pub(super) fn plugin(&self) -> Option<CniPlugin> {
+        CniPlugin::named(self.network_type())
     }
 
     /// The target of the migration; empty without one.
@@ -53,11 +53,11 @@ impl Spec {
         self.0["migration"]["mode"] == "Live"
     }
 
-    pub(super) fn deploys(&self, plugin: NetworkPlugin) -> bool {
-        self.plugin() == Some(plugin) || (self.is_live() && plugin != NetworkPlugin::Kuryr)
+    pub(super) fn deploys(&self, plugin: CniPlugin) -> bool {
+        self.plugin() == Some(plugin) || (self.is_live() && plugin != CniPlugin::Kuryr)
     }
 
-    pub(super) fn settings(&self, plugin: NetworkPlugin) -> &Value {
+    pub(super) fn settings(&self, plugin: CniPlugin) -> &Value {
         &self.0["defaultNetwork"][settings_key(plugin)]
     }
 
@@ -76,8 +76,8 @@ impl Spec {
     /// A new plugin's MTU comes from the host, whatever the old plugin's was.
     pub(super) fn fill_defaults(&mut self, previous: &Self, host_mtu: u64) {
         for (plugin, mut settings) in [
-            (NetworkPlugin::Ovn, json!({ "genevePort": 6081 })),
-            (NetworkPlugin::Sdn, json!({ "vxlanPort": 4789, "mode": "NetworkPolicy" })),
+            (CniPlugin::Ovn, json!({ "genevePort": 6081 })),
+            (CniPlugin::Sdn, json!({ "vxlanPort": 4789, "mode": "NetworkPolicy" })),
         ] {
             if !self.deploys(plugin) {
                 continue;
@@ -111,10 +111,10 @@ impl Spec {
     }
 }
 
-fn settings_key(plugin: NetworkPlugin) -> &'static str {
+fn settings_key(plugin: CniPlugin) -> &'static str {
     match plugin {
-        NetworkPlugin::Ovn => "ovnKubernetesConfig",
-        NetworkPlugin::Sdn => "openshiftSDNConfig",
-        NetworkPlugin::Kuryr => "kuryrConfig",
+        CniPlugin::Ovn => "ovnKubernetesConfig",
+        CniPlugin::Sdn => "openshiftSDNConfig",
+        CniPlugin::Kuryr => "kuryrConfig",
     }
 }

@@ -5,24 +5,24 @@ use serde_json::Value;
 use super::spec::Spec;
 use super::{live, subnets};
 use crate::world::json::text;
-use crate::world::shape::NetworkPlugin;
+use crate::world::shape::CniPlugin;
 
 /// Errors in the settings of the default plugin. Those of a migration's target are not read before the switch.
 pub(super) fn settings(spec: &Spec, minor: u64) -> Vec<String> {
     let Some(plugin) = spec.plugin() else { return vec![] };
     let settings = spec.settings(plugin);
-    let bounded = |key: &str, name: &str, least: i64, most: i64| {
-        settings[key].as_i64().filter(|value| !(least..=most).contains(value)).map(|value| format!("invalid {name} {value}"))
+    let bounded = |key: &str, name: &str, least: i64, max: i64| {
+        settings[key].as_i64().filter(|value| !(least..=max).contains(value)).map(|value| format!("invalid {name} {value}"))
     };
     let mut errors = vec![];
     match plugin {
-        NetworkPlugin::Ovn => {
+        CniPlugin::Ovn => {
             let least = if subnets::pod_ranges(&spec.0).any(subnets::is_v6) { 1280 } else { 576 };
             errors.extend(bounded("mtu", "MTU", least, 65536));
             errors.extend(bounded("genevePort", "GenevePort", 1, 65535));
             errors.extend(subnets::validate_internal(&spec.0, settings, minor));
         }
-        NetworkPlugin::Sdn => {
+        CniPlugin::Sdn => {
             if subnets::service_ranges(&spec.0).count() != 1 {
                 errors.push("ServiceNetwork must have exactly 1 entry".to_owned());
             }
@@ -33,9 +33,9 @@ pub(super) fn settings(spec: &Spec, minor: u64) -> Vec<String> {
             errors.extend(bounded("vxlanPort", "VXLANPort", 1, 65535));
             errors.extend(bounded("mtu", "MTU", 576, 65536));
         }
-        NetworkPlugin::Kuryr => {
+        CniPlugin::Kuryr => {
             let target = spec.target();
-            if minor >= 13 && !spec.0["migration"].is_null() && target != NetworkPlugin::Ovn.name() {
+            if minor >= 13 && !spec.0["migration"].is_null() && target != CniPlugin::Ovn.name() {
                 errors.push(format!(
                     "when migrating from Kuryr only OVNKubernetes is supported as a target. Currently set {target}"
                 ));
@@ -70,9 +70,9 @@ pub(super) fn change(previous: &Spec, next: &Spec, status: &Value, minor: u64) -
     let mut errors: Vec<String> = rules.iter().filter(|(broken, _)| *broken).map(|(_, why)| (*why).to_owned()).collect();
     let Some(plugin) = next.plugin().filter(|_| !switched && previous.target().is_empty()) else { return errors };
     let (name, mtu, fixed): (_, _, &[&str]) = match plugin {
-        NetworkPlugin::Ovn => ("ovn-kubernetes", "MTU", &["genevePort"]),
-        NetworkPlugin::Sdn => ("openshift-sdn", "mtu", &["mode", "vxlanPort"]),
-        NetworkPlugin::Kuryr => return errors,
+        CniPlugin::Ovn => ("ovn-kubernetes", "MTU", &["genevePort"]),
+        CniPlugin::Sdn => ("openshift-sdn", "mtu", &["mode", "vxlanPort"]),
+        CniPlugin::Kuryr => return errors,
     };
     let (old, new) = (previous.settings(plugin), next.settings(plugin));
     let changed = |key: &str| !old[key].is_null() && old[key] != new[key];

@@ -9,18 +9,18 @@ mod upgradeable;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
+use super::informer::ChangeSet;
 use super::ledger::Accepted;
-use super::mirror::News;
-use super::{Controller, Cx, earlier};
+use super::{Controller, ReconcileContext, earlier};
 use crate::clock::rfc3339;
 use crate::rng::Rng;
-use crate::scenario::Refusal;
+use crate::scenario::PayloadFailure;
 use crate::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, CONFIGMAPS};
-use crate::world::graph::{Release, digest, ordinal, parse};
-use crate::world::json::{Said, condition, condition_is, drop_condition, name, set_condition, text, time};
+use crate::world::graph::{SimRelease, digest, ordinal, parse};
+use crate::world::json::{ConditionValue, condition, condition_is, drop_condition, name, set_condition, text, time};
 use crate::world::version::{STATIC_REVISION, payload_loaded, version_hash};
 use preconditions::{check, summary};
-use rollout::Rollout;
+use rollout::PayloadRollout;
 
 /// How long a verdict on `Upgradeable` holds before the operator looks again.
 const UPGRADEABLE_EVERY: TimeDelta = TimeDelta::minutes(2);
@@ -40,24 +40,24 @@ pub(super) struct Cvo {
     upgradeable_at: Option<DateTime<Utc>>,
     /// When `Upgradeable` was judged last; never by a version operator that has just started.
     judged_at: Option<DateTime<Utc>>,
-    request: Option<Request>,
-    load: Option<Load>,
-    rollout: Option<Rollout>,
+    request: Option<UpdateRequest>,
+    load: Option<PayloadLoad>,
+    rollout: Option<PayloadRollout>,
     revision: u64,
 }
 
 /// `spec.desiredUpdate`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Request {
+struct UpdateRequest {
     version: String,
     image: String,
     force: bool,
 }
 
 /// A release that is being fetched and checked.
-struct Load {
-    release: Option<Release>,
-    request: Request,
+struct PayloadLoad {
+    release: Option<SimRelease>,
+    request: UpdateRequest,
     since: DateTime<Utc>,
     due: DateTime<Utc>,
 }
@@ -84,15 +84,15 @@ impl Controller for Cvo {
         "cvo"
     }
 
-    fn concerns(&self, news: &News) -> bool {
-        news.of(&CLUSTERVERSIONS) || news.of(&CLUSTEROPERATORS) || news.of(&CONFIGMAPS)
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
+        change_set.of(&CLUSTERVERSIONS) || change_set.of(&CLUSTEROPERATORS) || change_set.of(&CONFIGMAPS)
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let version = cx.store.get(&CLUSTERVERSIONS, None, "version")?;
         self.observe(cx, &version);
         self.retrieve(cx, &version);
-        self.judge(cx, &version);
+        self.sync_upgradeable(cx, &version);
         self.try_load(cx);
         let rollout = self.advance(cx);
         let idle = self.watch_operators(cx);
@@ -101,19 +101,19 @@ impl Controller for Cvo {
     }
 }
 
-fn write(cx: &Cx<'_>, f: impl FnOnce(&mut Value)) {
+fn write(cx: &ReconcileContext<'_>, f: impl FnOnce(&mut Value)) {
     cx.modify(&CLUSTERVERSIONS, None, "version", f);
 }
 
-fn request_of(version: &Value) -> Option<Request> {
+fn request_of(version: &Value) -> Option<UpdateRequest> {
     let desired = version["spec"]["desiredUpdate"].as_object()?;
     let field = |key: &str| desired.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
-    Some(Request { version: field("version"), image: field("image"), force: desired.get("force") == Some(&json!(true)) })
+    Some(UpdateRequest { version: field("version"), image: field("image"), force: desired.get("force") == Some(&json!(true)) })
 }
 
 impl Cvo {
     /// Looks at a new spec, a moment after it was written.
-    fn observe(&mut self, cx: &mut Cx<'_>, version: &Value) {
+    fn observe(&mut self, cx: &mut ReconcileContext<'_>, version: &Value) {
         if version["metadata"]["generation"] == version["status"]["observedGeneration"] {
             self.sync_at = None;
             return;
@@ -133,7 +133,7 @@ impl Cvo {
     }
 
     /// Begins to load what is asked for; nothing when it is what is being reconciled already.
-    fn take(&mut self, cx: &mut Cx<'_>, version: &Value, request: Option<Request>) {
+    fn take(&mut self, cx: &mut ReconcileContext<'_>, version: &Value, request: Option<UpdateRequest>) {
         write(cx, |v| drop_condition(v, "Invalid"));
         let current = text(version, "/status/desired/image");
         let target = request.as_ref().map(|r| resolve(cx, version, r));
@@ -143,42 +143,44 @@ impl Cvo {
             }
             (Some(_), Some(Err(invalid))) => {
                 self.load = None;
-                write(cx, |v| set_condition(v, "Invalid", &Said::new("True", "InvalidClusterVersion", invalid), cx.now));
+                write(cx, |v| {
+                    set_condition(v, "Invalid", &ConditionValue::new("True", "InvalidClusterVersion", invalid), cx.now)
+                });
             }
             _ => {
                 self.load = None;
                 let known = cx.shared.graph.by_image(current).cloned();
-                let release = known.unwrap_or_else(|| Release::unlisted(text(version, "/status/desired/version")));
-                let said = Said::new("True", "PayloadLoaded", payload_loaded(&release));
-                write(cx, |v| set_condition(v, "ReleaseAccepted", &said, cx.now));
+                let release = known.unwrap_or_else(|| SimRelease::unlisted(text(version, "/status/desired/version")));
+                let reported = ConditionValue::new("True", "PayloadLoaded", payload_loaded(&release));
+                write(cx, |v| set_condition(v, "ReleaseAccepted", &reported, cx.now));
             }
         }
     }
 
-    fn begin_load(&mut self, cx: &mut Cx<'_>, request: Request, release: Option<Release>) {
-        let image = release.as_ref().map_or_else(|| request.image.clone(), Release::image);
+    fn begin_load(&mut self, cx: &mut ReconcileContext<'_>, request: UpdateRequest, release: Option<SimRelease>) {
+        let image = release.as_ref().map_or_else(|| request.image.clone(), SimRelease::image);
         let message = format!("Retrieving and verifying payload version=\"{}\" image=\"{image}\"", request.version);
-        write(cx, |v| set_condition(v, "ReleaseAccepted", &Said::new("Unknown", "RetrievePayload", message), cx.now));
+        write(cx, |v| set_condition(v, "ReleaseAccepted", &ConditionValue::new("Unknown", "RetrievePayload", message), cx.now));
         let due = cx.in_seconds(self.rng.range(15..90));
-        self.load = Some(Load { release, request, since: cx.now, due });
+        self.load = Some(PayloadLoad { release, request, since: cx.now, due });
     }
 
     /// Checks what was loaded, and accepts it or says why not and tries again later.
-    fn try_load(&mut self, cx: &mut Cx<'_>) {
+    fn try_load(&mut self, cx: &mut ReconcileContext<'_>) {
         let Some(load) = self.load.take_if(|l| l.due <= cx.now) else { return };
         let Some(version) = cx.store.get(&CLUSTERVERSIONS, None, "version") else { return };
-        match judge_release(cx, &version, &load) {
+        match verify_release(cx, &version, &load) {
             Ok((release, risks)) => self.accept(cx, release, &load.request, risks),
             Err((reason, message)) => {
                 let young = reason == PRECONDITIONS && cx.now - load.since < UPGRADEABLE_EVERY;
                 let due = if young { cx.now + UPGRADEABLE_AFTER_REFUSAL } else { cx.in_seconds(self.rng.range(120..240)) };
-                write(cx, |v| set_condition(v, "ReleaseAccepted", &Said::new("False", reason, message), cx.now));
-                self.load = Some(Load { due, ..load });
+                write(cx, |v| set_condition(v, "ReleaseAccepted", &ConditionValue::new("False", reason, message), cx.now));
+                self.load = Some(PayloadLoad { due, ..load });
             }
         }
     }
 
-    fn accept(&mut self, cx: &mut Cx<'_>, release: Release, request: &Request, risks: Option<String>) {
+    fn accept(&mut self, cx: &mut ReconcileContext<'_>, release: SimRelease, request: &UpdateRequest, risks: Option<String>) {
         // A mirror's pull spec stays what was asked for.
         let image = if request.image.is_empty() { release.image() } else { request.image.clone() };
         let mut entry = json!({ "state": "Partial", "startedTime": rfc3339(cx.now), "completionTime": null, "version": release.version,
@@ -187,7 +189,7 @@ impl Cvo {
             entry["acceptedRisks"] = json!(risks);
         }
         write(cx, |v| {
-            v["status"]["desired"] = release.told_by(release.ordinal());
+            v["status"]["desired"] = release.reported_by(release.ordinal());
             v["status"]["desired"]["image"] = json!(image);
             if let Some(history) = v["status"]["history"].as_array_mut() {
                 if let Some(open) = history.first_mut().filter(|h| h["completionTime"].is_null()) {
@@ -196,14 +198,19 @@ impl Cvo {
                 history.insert(0, entry);
                 history.truncate(100);
             }
-            set_condition(v, "ReleaseAccepted", &Said::new("True", "PayloadLoaded", payload_loaded(&release)), cx.now);
-            set_condition(v, "Progressing", &Said::new("True", "", format!("Working towards {}", release.version)), cx.now);
-            set_condition(v, "Failing", &Said::no(), cx.now);
+            set_condition(v, "ReleaseAccepted", &ConditionValue::new("True", "PayloadLoaded", payload_loaded(&release)), cx.now);
+            set_condition(
+                v,
+                "Progressing",
+                &ConditionValue::new("True", "", format!("Working towards {}", release.version)),
+                cx.now,
+            );
+            set_condition(v, "Failing", &ConditionValue::no(), cx.now);
         });
         cx.shared.accepted.push(cx.now);
         cx.shared.ledger().accepted.push(Accepted { version: release.version.clone(), at: cx.now });
         cx.shared.wake("disruptions");
-        self.rollout = Some(Rollout::new(cx, release, self.revision, &mut self.rng));
+        self.rollout = Some(PayloadRollout::new(cx, release, self.revision, &mut self.rng));
         self.revision += 1;
         // The release's own version operator takes over.
         self.judged_at = None;
@@ -212,7 +219,7 @@ impl Cvo {
     }
 
     /// Moves the rollout on, and says in the status how far it is.
-    fn advance(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
+    fn advance(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let rollout = self.rollout.as_mut()?;
         let due = rollout.step(cx, &mut self.rng);
         let waiting = rollout.waiting(cx);
@@ -222,7 +229,7 @@ impl Cvo {
             if done {
                 complete(v, &release, cx.now);
             } else {
-                let progress = Said::new("True", waiting.reason(), waiting.message(&release.version));
+                let progress = ConditionValue::new("True", waiting.reason(), waiting.message(&release.version));
                 set_condition(v, "Progressing", &progress, cx.now);
                 set_condition(v, "Failing", &waiting.failing(), cx.now);
             }
@@ -235,7 +242,7 @@ impl Cvo {
     }
 
     /// Asks the update service again when the channel, the release or the service's answer changed.
-    fn retrieve(&mut self, cx: &mut Cx<'_>, version: &Value) {
+    fn retrieve(&mut self, cx: &mut ReconcileContext<'_>, version: &Value) {
         let service = ["/spec/channel", "/spec/upstream"].map(|at| text(version, at).to_owned());
         let wanted = (service, cx.shared.graph_changes);
         let seen = version["metadata"]["generation"] == version["status"]["observedGeneration"];
@@ -254,12 +261,12 @@ impl Cvo {
     }
 
     /// Keeps `Upgradeable`: at once for ConfigMaps, and within two minutes of the last verdict for all else.
-    fn judge(&mut self, cx: &mut Cx<'_>, version: &Value) {
-        if cx.news.of(&CLUSTERVERSIONS) || cx.news.of(&CLUSTEROPERATORS) || self.judged_at.is_none() {
+    fn sync_upgradeable(&mut self, cx: &mut ReconcileContext<'_>, version: &Value) {
+        if cx.change_set.of(&CLUSTERVERSIONS) || cx.change_set.of(&CLUSTEROPERATORS) || self.judged_at.is_none() {
             let next = self.judged_at.map_or(cx.now, |at| at + pause_of_verdict(version, cx.now));
             self.upgradeable_at = Some(self.upgradeable_at.map_or(next, |at| at.min(next)));
         }
-        if cx.news.of(&CONFIGMAPS) || self.upgradeable_at.is_some_and(|at| at <= cx.now) {
+        if cx.change_set.of(&CONFIGMAPS) || self.upgradeable_at.is_some_and(|at| at <= cx.now) {
             self.upgradeable_at = None;
             self.judged_at = Some(cx.now);
             let conditions = upgradeable::conditions(cx, version);
@@ -268,7 +275,7 @@ impl Cvo {
     }
 
     /// Reports operators that stay degraded though nothing is being updated.
-    fn watch_operators(&self, cx: &Cx<'_>) -> Option<DateTime<Utc>> {
+    fn watch_operators(&self, cx: &ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         if self.rollout.is_some() {
             return None;
         }
@@ -287,14 +294,14 @@ impl Cvo {
         write(cx, |v| {
             let version = text(v, "/status/desired/version").to_owned();
             let (fails, progress) = match failing.as_slice() {
-                [] => (Said::no(), Said::new("False", "", format!("Cluster version is {version}"))),
+                [] => (ConditionValue::no(), ConditionValue::new("False", "", format!("Cluster version is {version}"))),
                 all => {
                     let list = all.join(", ");
                     let reason = if all.len() == 1 { "ClusterOperatorDegraded" } else { "ClusterOperatorsDegraded" };
                     let message = format!("Error while reconciling {version}: the cluster operator {list} is degraded");
                     (
-                        Said::new("True", reason, format!("Cluster operator {list} is degraded")),
-                        Said::new("False", reason, message),
+                        ConditionValue::new("True", reason, format!("Cluster operator {list} is degraded")),
+                        ConditionValue::new("False", reason, message),
                     )
                 }
             };
@@ -306,7 +313,7 @@ impl Cvo {
 }
 
 /// The release that is asked for: the image wins; a version alone must be on offer. No release is an unknown image.
-fn resolve(cx: &Cx<'_>, version: &Value, request: &Request) -> Result<Option<Release>, String> {
+fn resolve(cx: &ReconcileContext<'_>, version: &Value, request: &UpdateRequest) -> Result<Option<SimRelease>, String> {
     if !request.image.is_empty() {
         return Ok(cx.shared.graph.by_image(&request.image).cloned());
     }
@@ -336,19 +343,23 @@ fn pause_of_verdict(version: &Value, now: DateTime<Utc>) -> TimeDelta {
 }
 
 /// The release that a load brought, with the risks that are accepted along with it; or why it is not applied: reason and message.
-fn judge_release(cx: &mut Cx<'_>, version: &Value, load: &Load) -> Result<(Release, Option<String>), (&'static str, String)> {
+fn verify_release(
+    cx: &mut ReconcileContext<'_>,
+    version: &Value,
+    load: &PayloadLoad,
+) -> Result<(SimRelease, Option<String>), (&'static str, String)> {
     let request = &load.request;
     if let Some(message) = signatures::objection(cx, request, load.release.as_ref()) {
         return Err((RETRIEVE, message));
     }
     let Some(release) = &load.release else { return Err((RETRIEVE, retrieval_failed(request, &request.image))) };
     let image = release.image();
-    if let Some(scripted) = cx.shared.board.refusal(&release.version, cx.now) {
+    if let Some(scripted) = cx.shared.faults.refusal(&release.version, cx.now) {
         let asked = &request.version;
         return Err(match scripted {
-            Refusal::RetrievePayload => (RETRIEVE, retrieval_failed(request, &image)),
-            Refusal::VerifyPayloadVersion => (VERIFY, verification_failed(&image, asked, "0.0.1-snapshot")),
-            Refusal::LoadPayload => (
+            PayloadFailure::RetrievePayload => (RETRIEVE, retrieval_failed(request, &image)),
+            PayloadFailure::VerifyPayloadVersion => (VERIFY, verification_failed(&image, asked, "0.0.1-snapshot")),
+            PayloadFailure::LoadPayload => (
                 "LoadPayload",
                 format!("Loading payload failed version=\"{asked}\" image=\"{image}\" failure=unable to read manifests"),
             ),
@@ -359,15 +370,15 @@ fn judge_release(cx: &mut Cx<'_>, version: &Value, load: &Load) -> Result<(Relea
     }
     let unmet = check(version, &release.version, cx.store.get(&CLUSTEROPERATORS, None, "etcd").as_deref());
     let blocks = unmet.iter().any(|unmet| unmet.blocks);
-    let (version, told) = (&release.version, summary(&unmet));
+    let (version, described) = (&release.version, summary(&unmet));
     match (blocks, request.force) {
         _ if unmet.is_empty() => Ok((release.clone(), None)),
         (true, false) => Err((
             PRECONDITIONS,
-            format!("Preconditions failed for payload loaded version=\"{version}\" image=\"{image}\": {told}"),
+            format!("Preconditions failed for payload loaded version=\"{version}\" image=\"{image}\": {described}"),
         )),
-        (true, true) => Ok((release.clone(), Some(format!("Forced through blocking failures: {told}")))),
-        (false, _) => Ok((release.clone(), Some(told))),
+        (true, true) => Ok((release.clone(), Some(format!("Forced through blocking failures: {described}")))),
+        (false, _) => Ok((release.clone(), Some(described))),
     }
 }
 
@@ -375,7 +386,7 @@ const RETRIEVE: &str = "RetrievePayload";
 const VERIFY: &str = "VerifyPayloadVersion";
 const PRECONDITIONS: &str = "PreconditionChecks";
 
-fn retrieval_failed(request: &Request, image: &str) -> String {
+fn retrieval_failed(request: &UpdateRequest, image: &str) -> String {
     format!(
         "Retrieving payload failed version=\"{}\" image=\"{image}\" failure=Unable to download and prepare the update: deadline exceeded, \
          reason: \"DeadlineExceeded\", message: \"Job was active longer than specified deadline\"",
@@ -390,13 +401,18 @@ fn verification_failed(image: &str, asked: &str, is: &str) -> String {
     )
 }
 
-fn complete(version: &mut Value, release: &Release, now: DateTime<Utc>) {
+fn complete(version: &mut Value, release: &SimRelease, now: DateTime<Utc>) {
     if let Some(entry) = version["status"]["history"].as_array_mut().and_then(|h| h.first_mut()) {
         entry["state"] = json!("Completed");
         entry["completionTime"] = json!(rfc3339(now));
     }
     version["status"]["versionHash"] = json!(version_hash(release));
-    set_condition(version, "Available", &Said::new("True", "", format!("Done applying {}", release.version)), now);
-    set_condition(version, "Progressing", &Said::new("False", "", format!("Cluster version is {}", release.version)), now);
-    set_condition(version, "Failing", &Said::no(), now);
+    set_condition(version, "Available", &ConditionValue::new("True", "", format!("Done applying {}", release.version)), now);
+    set_condition(
+        version,
+        "Progressing",
+        &ConditionValue::new("False", "", format!("Cluster version is {}", release.version)),
+        now,
+    );
+    set_condition(version, "Failing", &ConditionValue::no(), now);
 }

@@ -28,7 +28,7 @@ pub(super) fn current_version(version: &Value) -> Version {
 
 /// A precondition that a release does not meet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Unmet {
+pub(super) struct PreconditionFailure {
     precondition: &'static str,
     reason: String,
     message: String,
@@ -36,7 +36,7 @@ pub(super) struct Unmet {
     pub(super) blocks: bool,
 }
 
-impl Unmet {
+impl PreconditionFailure {
     fn blocking(precondition: &'static str, reason: &str, message: String) -> Self {
         Self { precondition, reason: reason.into(), message, blocks: true }
     }
@@ -51,16 +51,16 @@ impl Unmet {
 }
 
 /// All of them in one text.
-pub(super) fn summary(unmet: &[Unmet]) -> String {
+pub(super) fn summary(unmet: &[PreconditionFailure]) -> String {
     if let [one] = unmet {
         return one.sentence();
     }
-    let all: Vec<String> = unmet.iter().map(Unmet::sentence).collect();
+    let all: Vec<String> = unmet.iter().map(PreconditionFailure::sentence).collect();
     format!("Multiple precondition checks failed:\n* {}", all.join("\n* "))
 }
 
 /// What `target` does not meet, given the ClusterVersion and the ClusterOperator of etcd.
-pub(super) fn check(version: &Value, target: &str, etcd: Option<&Value>) -> Vec<Unmet> {
+pub(super) fn check(version: &Value, target: &str, etcd: Option<&Value>) -> Vec<PreconditionFailure> {
     let (now, to) = (parse(text(version, "/status/desired/version")), parse(target));
     let running = ordinal(&now);
     let checks = [
@@ -74,7 +74,7 @@ pub(super) fn check(version: &Value, target: &str, etcd: Option<&Value>) -> Vec<
 }
 
 /// Back is only the way to the version before this one, and only within the minor release.
-fn rollback(version: &Value, now: &Version, to: &Version) -> Option<Unmet> {
+fn rollback(version: &Value, now: &Version, to: &Version) -> Option<PreconditionFailure> {
     if to >= now {
         return None;
     }
@@ -92,11 +92,11 @@ fn rollback(version: &Value, now: &Version, to: &Version) -> Option<Unmet> {
         }
     };
     let message = format!("{to} is less than the current target {now}{why}");
-    Some(Unmet::blocking("ClusterVersionRollback", "LowDesiredVersion", message))
+    Some(PreconditionFailure::blocking("ClusterVersionRollback", "LowDesiredVersion", message))
 }
 
-fn giant_hop(now: &Version, to: &Version) -> Option<Unmet> {
-    let unmet = |reason, message| Some(Unmet::blocking("ClusterVersionGiantHop", reason, message));
+fn giant_hop(now: &Version, to: &Version) -> Option<PreconditionFailure> {
+    let unmet = |reason, message| Some(PreconditionFailure::blocking("ClusterVersionGiantHop", reason, message));
     if to.major > now.major {
         // From every release of 4 there is a way to 5.0.
         let (but_5_0, allowed) = if now.major == 4 && to.major == 5 { (" or to 5.0", to.minor == 0) } else { ("", false) };
@@ -119,14 +119,14 @@ fn giant_hop(now: &Version, to: &Version) -> Option<Unmet> {
 }
 
 /// `Upgradeable` is about other minor releases; within this one only overrides count.
-fn upgradeable(version: &Value, now: &Version, to: &Version) -> Option<Unmet> {
+fn upgradeable(version: &Value, now: &Version, to: &Version) -> Option<PreconditionFailure> {
     const NAME: &str = "ClusterVersionUpgradeable";
     let objection = condition(version, "Upgradeable").filter(|c| c["status"] == "False")?;
     let running = ordinal(now);
     let completed = current_version(version);
     let from = if running <= FROM_COMPLETED_UNTIL { &completed } else { now };
     if to > from && (to.major, to.minor) != (from.major, from.minor) {
-        return Some(Unmet::blocking(NAME, text(objection, "/reason"), text(objection, "/message").to_owned()));
+        return Some(PreconditionFailure::blocking(NAME, text(objection, "/reason"), text(objection, "/message").to_owned()));
     }
     if is_overridden(version) {
         const REASON: &str = "ClusterVersionOverridesSet";
@@ -137,21 +137,23 @@ fn upgradeable(version: &Value, now: &Version, to: &Version) -> Option<Unmet> {
                 "Retarget from {now} to {to} is not blocked by {REASON}. But the cluster-version operator is not managing these \
                  resources; they are currently the responsibility of the agent that set the overrides: {what}"
             );
-            Unmet::warning(NAME, REASON, message)
+            PreconditionFailure::warning(NAME, REASON, message)
         } else {
-            Unmet::blocking(NAME, REASON, what.to_owned())
+            PreconditionFailure::blocking(NAME, REASON, what.to_owned())
         });
     }
     let midway = ordinal(&completed) < running && condition_is(version, "Progressing", "True");
     (running >= RETARGET_IS_RISK_SINCE && to > now && midway).then(|| {
         let message = format!("Retarget to {to} while a minor level update from {completed} to {now} is in progress");
-        Unmet::warning(NAME, "MinorVersionClusterUpdateInProgress", message)
+        PreconditionFailure::warning(NAME, "MinorVersionClusterUpdateInProgress", message)
     })
 }
 
 /// The operator of etcd takes a backup when it reads of this, and says so in its condition.
-fn recent_backup(etcd: Option<&Value>) -> Option<Unmet> {
-    let unmet = |reason: &str, detail: &str| Some(Unmet::blocking("EtcdRecentBackup", reason, format!("RecentBackup: {detail}")));
+fn recent_backup(etcd: Option<&Value>) -> Option<PreconditionFailure> {
+    let unmet = |reason: &str, detail: &str| {
+        Some(PreconditionFailure::blocking("EtcdRecentBackup", reason, format!("RecentBackup: {detail}")))
+    };
     let Some(etcd) = etcd else {
         return unmet("UnableToGetEtcdOperator", "Unable to get etcd operator, err=clusteroperator \"etcd\" not found.");
     };
@@ -163,8 +165,9 @@ fn recent_backup(etcd: Option<&Value>) -> Option<Unmet> {
 }
 
 /// A release that is not recommended is applied all the same; why it was not goes into the history.
-fn recommended(version: &Value, target: &str) -> Option<Unmet> {
-    let warn = |reason: &str, message: String| Some(Unmet::warning("ClusterVersionRecommendedUpdate", reason, message));
+fn recommended(version: &Value, target: &str) -> Option<PreconditionFailure> {
+    let warn =
+        |reason: &str, message: String| Some(PreconditionFailure::warning("ClusterVersionRecommendedUpdate", reason, message));
     let status = &version["status"];
     let from = text(version, "/status/desired/version");
     if status["availableUpdates"].as_array().into_iter().flatten().any(|u| u["version"] == target) {
@@ -172,11 +175,11 @@ fn recommended(version: &Value, target: &str) -> Option<Unmet> {
     }
     let conditional = status["conditionalUpdates"].as_array().into_iter().flatten().find(|u| u["release"]["version"] == target);
     if let Some(verdict) = conditional.and_then(|u| u["conditions"].get(0)) {
-        let (said, reason, message) = (text(verdict, "/status"), text(verdict, "/reason"), text(verdict, "/message"));
-        return match said {
+        let (reported, reason, message) = (text(verdict, "/status"), text(verdict, "/reason"), text(verdict, "/message"));
+        return match reported {
             "True" => None,
             "False" => warn(reason, format!("Update from {from} to {target} is not recommended:\n\n{message}")),
-            _ => warn(reason, format!("Update from {from} to {target} is Recommended={said}: {reason}: {message}")),
+            _ => warn(reason, format!("Update from {from} to {target} is Recommended={reported}: {reason}: {message}")),
         };
     }
     let unknown = format!("so the recommended status of updating from {from} to {target} is unknown.");
@@ -256,12 +259,16 @@ mod tests {
     #[test]
     fn what_is_not_recommended_is_a_risk_and_no_obstacle() {
         let mut version = version("4.16.21", "4.16.18");
-        let said = |version: &Value, to| summary(&check(version, to, None));
-        assert!(said(&version, "4.17.9").contains("\"UnknownUpdate\""));
+        let reported = |version: &Value, to| summary(&check(version, to, None));
+        assert!(reported(&version, "4.17.9").contains("\"UnknownUpdate\""));
         let recommended =
             json!([{ "type": "Recommended", "status": "False", "reason": "SlowBoot", "message": "It boots slowly." }]);
         version["status"]["conditionalUpdates"] = json!([{ "release": { "version": "4.17.9" }, "conditions": recommended }]);
-        assert!(said(&version, "4.17.9").ends_with("is not recommended:\n\nIt boots slowly."), "{}", said(&version, "4.17.9"));
+        assert!(
+            reported(&version, "4.17.9").ends_with("is not recommended:\n\nIt boots slowly."),
+            "{}",
+            reported(&version, "4.17.9")
+        );
         version["status"]["availableUpdates"] = json!([{ "version": "4.17.9" }]);
         assert!(check(&version, "4.17.9", None).is_empty());
     }

@@ -3,13 +3,13 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::json;
 
-use crate::controllers::{Cx, earlier, minutes};
+use crate::controllers::{ReconcileContext, earlier, minutes};
 use crate::rng::Rng;
 use crate::store::resources::{CLUSTEROPERATORS, CONFIGMAPS, MACHINECONFIGPOOLS};
 use crate::world::config::{ADMIN_GATES, MCO_IMAGES, gates};
-use crate::world::graph::Release;
-use crate::world::json::{Said, condition_is, set_condition, text};
-use crate::world::operators::{LEVELS, MACHINE_CONFIG, OPERATORS, Operator};
+use crate::world::graph::SimRelease;
+use crate::world::json::{ConditionValue, condition_is, set_condition, text};
+use crate::world::operators::{LEVELS, MACHINE_CONFIG, OPERATORS, PayloadOperator};
 
 /// Manifests of a payload.
 const MANIFESTS: usize = 901;
@@ -23,8 +23,8 @@ const FAILING_AFTER: TimeDelta = TimeDelta::minutes(40);
 const GATES_LEVEL: u8 = 50;
 
 /// A release that is being applied.
-pub(super) struct Rollout {
-    pub(super) release: Release,
+pub(super) struct PayloadRollout {
+    pub(super) release: SimRelease,
     tasks: Vec<Task>,
     minutes: f64,
     /// When the next level may start.
@@ -33,12 +33,12 @@ pub(super) struct Rollout {
 }
 
 struct Task {
-    operator: &'static Operator,
-    state: Progress,
+    operator: &'static PayloadOperator,
+    state: TaskProgress,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Progress {
+enum TaskProgress {
     Waiting,
     /// Running since then, and done at the earliest then; machine-config has no such time.
     Running {
@@ -50,31 +50,31 @@ enum Progress {
 
 /// What the rollout waits for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Waiting {
+pub(super) struct RolloutWait {
     pub(super) done: usize,
     pub(super) on: Vec<&'static str>,
     pub(super) slow: Vec<&'static str>,
     pub(super) failing: Vec<&'static str>,
 }
 
-impl Rollout {
-    pub(super) fn new(cx: &Cx<'_>, release: Release, revision: u64, rng: &mut Rng) -> Self {
+impl PayloadRollout {
+    pub(super) fn new(cx: &ReconcileContext<'_>, release: SimRelease, revision: u64, rng: &mut Rng) -> Self {
         let timing = &cx.shared.shape.timing;
         let mut total = rng.lognormal(timing.operators_minutes, timing.sigma);
         if rng.chance(timing.heavy_tail) {
             total *= 10.0;
         }
-        let tasks = OPERATORS.iter().map(|operator| Task { operator, state: Progress::Waiting }).collect();
+        let tasks = OPERATORS.iter().map(|operator| Task { operator, state: TaskProgress::Waiting }).collect();
         Self { release, tasks, minutes: total, next_level_at: cx.in_seconds(rng.range(10..40)), revision }
     }
 
     /// Ends what is done, starts what may start; returns when to look again.
-    pub(super) fn step(&mut self, cx: &mut Cx<'_>, rng: &mut Rng) -> Option<DateTime<Utc>> {
+    pub(super) fn step(&mut self, cx: &mut ReconcileContext<'_>, rng: &mut Rng) -> Option<DateTime<Utc>> {
         for index in 0..self.tasks.len() {
             self.try_finish(cx, index);
         }
-        let open = self.tasks.iter().filter(|t| t.state != Progress::Done).map(|t| t.operator.level).min()?;
-        let waiting = self.tasks.iter().any(|t| t.operator.level == open && t.state == Progress::Waiting);
+        let open = self.tasks.iter().filter(|t| t.state != TaskProgress::Done).map(|t| t.operator.level).min()?;
+        let waiting = self.tasks.iter().any(|t| t.operator.level == open && t.state == TaskProgress::Waiting);
         if waiting && self.next_level_at > cx.now {
             return Some(self.next_level_at);
         }
@@ -86,39 +86,39 @@ impl Rollout {
 
     /// Whether every operator runs the release.
     pub(super) fn is_done(&self) -> bool {
-        self.tasks.iter().all(|t| t.state == Progress::Done)
+        self.tasks.iter().all(|t| t.state == TaskProgress::Done)
     }
 
     fn due(&self, now: DateTime<Utc>) -> Option<DateTime<Utc>> {
         self.tasks.iter().fold(None, |next, task| {
-            let Progress::Running { since, due } = task.state else { return next };
-            let slow = since + patience(task.operator);
+            let TaskProgress::Running { since, due } = task.state else { return next };
+            let slow = since + slow_after(task.operator);
             let failing = since + FAILING_AFTER;
             [due, Some(slow), Some(failing)].into_iter().flatten().filter(|at| *at > now).fold(next, |n, at| earlier(n, Some(at)))
         })
     }
 
-    fn start_level(&mut self, cx: &mut Cx<'_>, level: u8, rng: &mut Rng) {
+    fn start_level(&mut self, cx: &mut ReconcileContext<'_>, level: u8, rng: &mut Rng) {
         if level == GATES_LEVEL {
             let data = gates(&cx.shared.shape, self.release.ordinal());
             cx.modify(&CONFIGMAPS, Some(ADMIN_GATES.0), ADMIN_GATES.1, |m| m["data"] = data);
         }
         let share = LEVELS.iter().find(|(l, _)| *l == level).map_or(0.0, |(_, share)| *share);
-        for task in self.tasks.iter_mut().filter(|t| t.operator.level == level && t.state == Progress::Waiting) {
-            let (factor, extra) = cx.shared.board.slowness(task.operator.name);
+        for task in self.tasks.iter_mut().filter(|t| t.operator.level == level && t.state == TaskProgress::Waiting) {
+            let (factor, extra) = cx.shared.faults.slowness(task.operator.name);
             let jitter = 1.0 - 0.15 * rng.uniform();
             let takes = minutes(self.minutes * share * task.operator.pace * jitter * factor) + extra;
             let due = (task.operator.name != MACHINE_CONFIG).then(|| cx.now + takes);
-            task.state = Progress::Running { since: cx.now, due };
+            task.state = TaskProgress::Running { since: cx.now, due };
             start(cx, task.operator, &self.release, self.revision);
         }
     }
 
-    fn try_finish(&mut self, cx: &mut Cx<'_>, index: usize) {
+    fn try_finish(&mut self, cx: &mut ReconcileContext<'_>, index: usize) {
         let task = &mut self.tasks[index];
-        let Progress::Running { due, .. } = task.state else { return };
+        let TaskProgress::Running { due, .. } = task.state else { return };
         let operator = task.operator;
-        let held = cx.shared.board.degraded(operator.name);
+        let held = cx.shared.faults.degraded(operator.name);
         let finished = match due {
             Some(at) => at <= cx.now && !held,
             None => runs(cx, operator, &self.release.version),
@@ -126,7 +126,7 @@ impl Rollout {
         if !finished {
             return;
         }
-        task.state = Progress::Done;
+        task.state = TaskProgress::Done;
         if due.is_some() {
             finish(cx, operator, &self.release, self.revision + 1);
         }
@@ -135,14 +135,14 @@ impl Rollout {
     }
 
     /// What it waits for, and how far it is.
-    pub(super) fn waiting(&self, cx: &Cx<'_>) -> Waiting {
-        let mut waiting = Waiting::default();
+    pub(super) fn waiting(&self, cx: &ReconcileContext<'_>) -> RolloutWait {
+        let mut waiting = RolloutWait::default();
         let share = MANIFESTS / self.tasks.len();
         for task in &self.tasks {
             match task.state {
-                Progress::Waiting => {}
-                Progress::Done => waiting.done += share,
-                Progress::Running { since, .. } => {
+                TaskProgress::Waiting => {}
+                TaskProgress::Done => waiting.done += share,
+                TaskProgress::Running { since, .. } => {
                     let name = task.operator.name;
                     waiting.on.push(name);
                     let long = |limit| cx.now - since >= limit;
@@ -150,7 +150,7 @@ impl Rollout {
                         cx.store.get(&CLUSTEROPERATORS, None, name).is_some_and(|o| condition_is(&o, "Degraded", "True"));
                     if degraded && long(FAILING_AFTER) {
                         waiting.failing.push(name);
-                    } else if long(patience(task.operator)) {
+                    } else if long(slow_after(task.operator)) {
                         waiting.slow.push(name);
                     }
                 }
@@ -160,7 +160,7 @@ impl Rollout {
     }
 }
 
-impl Waiting {
+impl RolloutWait {
     /// The message of Progressing.
     pub(super) fn message(&self, version: &str) -> String {
         if !self.failing.is_empty() {
@@ -199,33 +199,35 @@ impl Waiting {
     }
 
     /// What Failing says.
-    pub(super) fn failing(&self) -> Said {
+    pub(super) fn failing(&self) -> ConditionValue {
         match (self.failing.as_slice(), self.slow.as_slice()) {
-            ([], []) => Said::no(),
+            ([], []) => ConditionValue::no(),
             ([], slow) => {
                 let message =
                     format!("waiting on {} over {} minutes which is longer than expected", slow.join(", "), self.limit());
-                Said::new("Unknown", "SlowClusterOperator", message)
+                ConditionValue::new("Unknown", "SlowClusterOperator", message)
             }
-            ([one], _) => Said::new("True", "ClusterOperatorDegraded", format!("Cluster operator {one} is degraded")),
-            (many, _) => {
-                Said::new("True", "ClusterOperatorsDegraded", format!("Cluster operators {} are degraded", many.join(", ")))
-            }
+            ([one], _) => ConditionValue::new("True", "ClusterOperatorDegraded", format!("Cluster operator {one} is degraded")),
+            (many, _) => ConditionValue::new(
+                "True",
+                "ClusterOperatorsDegraded",
+                format!("Cluster operators {} are degraded", many.join(", ")),
+            ),
         }
     }
 }
 
-fn patience(operator: &Operator) -> TimeDelta {
+fn slow_after(operator: &PayloadOperator) -> TimeDelta {
     if operator.name == MACHINE_CONFIG { SLOW_NODES_AFTER } else { SLOW_AFTER }
 }
 
-fn control_plane_size(cx: &Cx<'_>) -> usize {
+fn control_plane_size(cx: &ReconcileContext<'_>) -> usize {
     let master = cx.store.get(&MACHINECONFIGPOOLS, None, "master");
     let count = master.and_then(|p| p["status"]["machineCount"].as_u64()).and_then(|n| usize::try_from(n).ok());
     count.unwrap_or(cx.shared.shape.control_plane)
 }
 
-fn runs(cx: &Cx<'_>, operator: &Operator, version: &str) -> bool {
+fn runs(cx: &ReconcileContext<'_>, operator: &PayloadOperator, version: &str) -> bool {
     cx.store.get(&CLUSTEROPERATORS, None, operator.name).is_some_and(|o| {
         o["status"]["versions"]
             .as_array()
@@ -233,27 +235,27 @@ fn runs(cx: &Cx<'_>, operator: &Operator, version: &str) -> bool {
     })
 }
 
-fn start(cx: &mut Cx<'_>, operator: &Operator, release: &Release, revision: u64) {
+fn start(cx: &mut ReconcileContext<'_>, operator: &PayloadOperator, release: &SimRelease, revision: u64) {
     if operator.name == MACHINE_CONFIG {
         cx.modify(&CONFIGMAPS, Some(MCO_IMAGES.0), MCO_IMAGES.1, |m| m["data"]["releaseVersion"] = json!(release.version));
     }
     let (reason, message) = operator.rolling(&release.version, control_plane_size(cx), revision);
-    let progressing = Said::new("True", reason, message);
+    let progressing = ConditionValue::new("True", reason, message);
     cx.modify(&CLUSTEROPERATORS, None, operator.name, |o| set_condition(o, "Progressing", &progressing, cx.now));
 }
 
-fn finish(cx: &mut Cx<'_>, operator: &Operator, release: &Release, revision: u64) {
+fn finish(cx: &mut ReconcileContext<'_>, operator: &PayloadOperator, release: &SimRelease, revision: u64) {
     let [available, progressing, degraded] = operator.healthy(&release.version, control_plane_size(cx), revision);
-    let scripted = cx.shared.board.degraded(operator.name);
+    let scripted = cx.shared.faults.degraded(operator.name);
     if operator.name == "kube-apiserver" {
         cx.shared.api.set_version(&release.kubelet());
     }
     cx.modify(&CLUSTEROPERATORS, None, operator.name, |o| {
         o["status"]["versions"] = operator.versions(&release.version, &release.kubelet());
-        set_condition(o, "Available", &Said::new("True", "AsExpected", available), cx.now);
-        set_condition(o, "Progressing", &Said::new("False", "AsExpected", progressing), cx.now);
+        set_condition(o, "Available", &ConditionValue::new("True", "AsExpected", available), cx.now);
+        set_condition(o, "Progressing", &ConditionValue::new("False", "AsExpected", progressing), cx.now);
         if !scripted {
-            set_condition(o, "Degraded", &Said::new("False", "AsExpected", degraded), cx.now);
+            set_condition(o, "Degraded", &ConditionValue::new("False", "AsExpected", degraded), cx.now);
         }
     });
 }

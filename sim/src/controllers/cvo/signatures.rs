@@ -2,10 +2,10 @@
 
 use serde_json::Value;
 
-use super::Request;
-use crate::controllers::Cx;
+use super::UpdateRequest;
+use crate::controllers::ReconcileContext;
 use crate::store::resources::{CONFIGMAPS, IMAGECONTENTSOURCEPOLICIES, IMAGEDIGESTMIRRORSETS};
-use crate::world::graph::{Release, digest};
+use crate::world::graph::{SimRelease, digest};
 use crate::world::json::{label, text};
 
 /// The namespace of the ConfigMaps that hold signatures.
@@ -14,7 +14,7 @@ const NAMESPACE: &str = "openshift-config-managed";
 const LABEL: &str = "release.openshift.io/verification-signatures";
 
 /// Why a release cannot be retrieved: its signature is out of reach, or its image is. Signatures of known releases are public.
-pub(super) fn objection(cx: &Cx<'_>, request: &Request, release: Option<&Release>) -> Option<String> {
+pub(super) fn objection(cx: &ReconcileContext<'_>, request: &UpdateRequest, release: Option<&SimRelease>) -> Option<String> {
     let image = if request.image.is_empty() { release?.image() } else { request.image.clone() };
     let disconnected = cx.shared.shape.disconnected;
     let public = release.is_some() && !disconnected;
@@ -30,14 +30,14 @@ pub(super) fn objection(cx: &Cx<'_>, request: &Request, release: Option<&Release
     })
 }
 
-fn is_signed(cx: &Cx<'_>, digest: &str) -> bool {
+fn is_signed(cx: &ReconcileContext<'_>, digest: &str) -> bool {
     let map = cx.store.get(&CONFIGMAPS, Some(NAMESPACE), &digest.replacen(':', "-", 1));
     let filled = |m: &Value, key: &str| m[key].as_object().is_some_and(|data| !data.is_empty());
     map.is_some_and(|m| label(&m, LABEL).is_some() && (filled(&m, "binaryData") || filled(&m, "data")))
 }
 
 /// Whether a repository of this cluster's own network has the image: the one it names, or one that its source is mirrored to.
-fn is_mirrored(cx: &Cx<'_>, image: &str) -> bool {
+fn is_mirrored(cx: &ReconcileContext<'_>, image: &str) -> bool {
     let repository = image.rsplit_once('@').map_or(image, |(repository, _)| repository);
     let within = |name: &str| repository == name || repository.strip_prefix(name).is_some_and(|rest| rest.starts_with('/'));
     let sets = cx.store.list(&IMAGEDIGESTMIRRORSETS);

@@ -5,11 +5,11 @@ use serde_json::{Value, json};
 
 use crate::api::UPDATE_SERVICE_PATH;
 use crate::clock::rfc3339;
-use crate::world::graph::{Applies, Edge, Release, Risk, UpdateGraph, ordinal, parse};
-use crate::world::json::{Said, set_condition, text};
+use crate::world::graph::{Applies, Edge, Risk, SimGraph, SimRelease, ordinal, parse};
+use crate::world::json::{ConditionValue, set_condition, text};
 
 /// Writes what the channel offers into a ClusterVersion.
-pub(crate) fn retrieve(version: &mut Value, graph: &UpdateGraph, disconnected: bool, now: DateTime<Utc>) {
+pub(crate) fn retrieve(version: &mut Value, graph: &SimGraph, disconnected: bool, now: DateTime<Utc>) {
     if let Err((reason, message)) = reach(text(version, "/spec/upstream"), disconnected) {
         forget(version, reason, &format!("Unable to retrieve available updates: {message}"), now);
         return;
@@ -33,14 +33,17 @@ pub(crate) fn retrieve(version: &mut Value, graph: &UpdateGraph, disconnected: b
     // A conditional update whose risks don't apply is a plain one, too.
     let recommended = |edge: &Edge| verdict(edge, running).0 == "True";
     let harmless = conditional.iter().filter(|(_, edge)| recommended(edge));
-    let mut available: Vec<&Release> = plain.iter().chain(harmless).map(|(release, _)| *release).collect();
+    let mut available: Vec<&SimRelease> = plain.iter().chain(harmless).map(|(release, _)| *release).collect();
     available.sort_by_key(|release| std::cmp::Reverse(release.semver()));
     let conditional: Vec<Value> =
         conditional.iter().map(|(release, edge)| conditional_update(release, edge, &before, running, now)).collect();
     let status = &mut version["status"];
     // The operator writes no empty list.
-    status["availableUpdates"] =
-        if available.is_empty() { Value::Null } else { available.into_iter().map(|release| release.told_by(running)).collect() };
+    status["availableUpdates"] = if available.is_empty() {
+        Value::Null
+    } else {
+        available.into_iter().map(|release| release.reported_by(running)).collect()
+    };
     if conditional.is_empty() {
         status.as_object_mut().map(|s| s.remove("conditionalUpdates"));
     } else {
@@ -48,16 +51,16 @@ pub(crate) fn retrieve(version: &mut Value, graph: &UpdateGraph, disconnected: b
     }
     if let Some(known) = graph.release(&current) {
         let image = status["desired"]["image"].clone();
-        status["desired"] = known.told_by(running);
+        status["desired"] = known.reported_by(running);
         if image.is_string() {
             status["desired"]["image"] = image;
         }
     }
-    set_condition(version, "RetrievedUpdates", &Said::yes(), now);
+    set_condition(version, "RetrievedUpdates", &ConditionValue::yes(), now);
 }
 
 /// A release that the update service offers, and the edge that leads to it.
-type Offer<'a> = (&'a Release, &'a Edge);
+type Offer<'a> = (&'a SimRelease, &'a Edge);
 
 /// Plain updates and conditional ones. What is both is conditional; what is conditional twice is dropped.
 fn split<'a>(updates: &[Offer<'a>]) -> (Vec<Offer<'a>>, Vec<Offer<'a>>) {
@@ -90,11 +93,11 @@ fn reach(upstream: &str, disconnected: bool) -> Result<(), (&'static str, String
 fn forget(version: &mut Value, reason: &str, message: &str, now: DateTime<Utc>) {
     version["status"]["availableUpdates"] = Value::Null;
     version["status"].as_object_mut().map(|s| s.remove("conditionalUpdates"));
-    set_condition(version, "RetrievedUpdates", &Said::new("False", reason, message), now);
+    set_condition(version, "RetrievedUpdates", &ConditionValue::new("False", reason, message), now);
 }
 
 /// One conditional update with its verdict; a verdict that stays keeps its time.
-fn conditional_update(release: &Release, edge: &Edge, before: &Value, running: u64, now: DateTime<Utc>) -> Value {
+fn conditional_update(release: &SimRelease, edge: &Edge, before: &Value, running: u64, now: DateTime<Utc>) -> Value {
     let (status, reason, message) = verdict(edge, running);
     let old = before.as_array().into_iter().flatten().find(|u| u["release"]["version"] == release.version);
     let same = old.and_then(|u| u["conditions"].get(0)).filter(|c| c["status"] == status);
@@ -102,7 +105,7 @@ fn conditional_update(release: &Release, edge: &Edge, before: &Value, running: u
     let risks: Vec<Value> = edge.risks.iter().map(Risk::to_value).collect();
     let recommended =
         json!({ "type": "Recommended", "status": status, "reason": reason, "message": message, "lastTransitionTime": since });
-    json!({ "release": release.told_by(running), "risks": risks, "conditions": [recommended] })
+    json!({ "release": release.reported_by(running), "risks": risks, "conditions": [recommended] })
 }
 
 /// The minor release since which a harmless update says that the cluster is not exposed to its risks.
@@ -146,7 +149,7 @@ mod tests {
 
     #[test]
     fn a_channel_without_the_version_offers_nothing_and_says_so() {
-        let graph = UpdateGraph::eus("4.16.21");
+        let graph = SimGraph::eus("4.16.21");
         for (channel, reason) in [("", "NoChannel"), ("stable-4.12", "VersionNotFound")] {
             let mut v = version(channel);
             retrieve(&mut v, &graph, false, DateTime::UNIX_EPOCH);
@@ -157,7 +160,7 @@ mod tests {
 
     #[test]
     fn an_update_service_out_of_reach_leaves_the_updates_unknown() {
-        let graph = UpdateGraph::eus("4.16.21");
+        let graph = SimGraph::eus("4.16.21");
         for (upstream, disconnected, expected) in [
             ("", false, ""),
             ("", true, "RemoteFailed"),
@@ -183,7 +186,7 @@ mod tests {
     /// upstream: risk-in-both-lists
     #[test]
     fn conditional_updates_carry_their_verdict_and_harmless_ones_are_plain_too() {
-        let graph = UpdateGraph::eus("4.16.21");
+        let graph = SimGraph::eus("4.16.21");
         let mut v = version("eus-4.18");
         retrieve(&mut v, &graph, false, DateTime::UNIX_EPOCH);
         assert!(condition_is(&v, "RetrievedUpdates", "True"));
@@ -198,8 +201,8 @@ mod tests {
     /// upstream: no-plain-updates-is-null
     #[test]
     fn no_plain_update_is_null_and_retrieved() {
-        let mut graph = UpdateGraph::eus("4.16.21");
-        graph.judge_risk("4.16", "4", "SlowBoot", Applies::Yes);
+        let mut graph = SimGraph::eus("4.16.21");
+        graph.set_risk("4.16", "4", "SlowBoot", Applies::Yes);
         let mut v = version("eus-4.18");
         retrieve(&mut v, &graph, false, DateTime::UNIX_EPOCH);
         assert!(v["status"]["availableUpdates"].is_null() && condition_is(&v, "RetrievedUpdates", "True"));
@@ -212,7 +215,7 @@ mod tests {
     /// upstream: edge-in-two-groups
     #[test]
     fn an_edge_in_two_groups_is_dropped_and_a_risky_one_is_not_plain() {
-        let mut graph = UpdateGraph::eus("4.16.21");
+        let mut graph = SimGraph::eus("4.16.21");
         let risky = |to: &str, name: &str| {
             let risk = Risk { name: name.into(), message: String::new(), url: String::new(), applies: Applies::Yes };
             Edge { from: "4.16.21".into(), to: to.into(), risks: vec![risk] }

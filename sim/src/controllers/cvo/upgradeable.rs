@@ -4,11 +4,11 @@ use chrono::{DateTime, Utc};
 use serde_json::Value;
 
 use super::preconditions::{current_version, is_overridden};
-use crate::controllers::Cx;
+use crate::controllers::ReconcileContext;
 use crate::store::resources::{CLUSTEROPERATORS, CONFIGMAPS};
 use crate::world::config::{ADMIN_ACKS, ADMIN_GATES};
 use crate::world::graph::{ordinal, parse};
-use crate::world::json::{Said, condition, condition_is, drop_condition, name, set_condition, text};
+use crate::world::json::{ConditionValue, condition, condition_is, drop_condition, name, set_condition, text};
 
 /// The minor release since which an update that is under way objects to the next one.
 const OBJECTS_WHILE_UPDATING: u64 = 19;
@@ -17,7 +17,7 @@ pub(super) const RISKS_SINCE: u64 = 23;
 
 /// One thing that forbids the next minor release.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Objection {
+struct UpgradeBlocker {
     /// The condition of its own that it has beside others; empty in releases that write none.
     condition: &'static str,
     reason: String,
@@ -25,27 +25,27 @@ struct Objection {
 }
 
 /// Everything that the cluster objects with, as conditions of the ClusterVersion.
-pub(super) fn conditions(cx: &Cx<'_>, version: &Value) -> Vec<(&'static str, Said)> {
+pub(super) fn conditions(cx: &ReconcileContext<'_>, version: &Value) -> Vec<(&'static str, ConditionValue)> {
     let running = ordinal(&parse(text(version, "/status/desired/version")));
     if running >= RISKS_SINCE { summed_risks(risks(cx, version)) } else { summed(checks(cx, version, running)) }
 }
 
 /// Writes `Upgradeable`, which is absent when nothing objects, and the conditions beside it.
-pub(super) fn write(version: &mut Value, conditions: &[(&'static str, Said)], now: DateTime<Utc>) {
+pub(super) fn write(version: &mut Value, conditions: &[(&'static str, ConditionValue)], now: DateTime<Utc>) {
     let known = version["status"]["conditions"].as_array().into_iter().flatten().filter_map(|c| c["type"].as_str());
     let old: Vec<String> = known.filter(|kind| kind.starts_with("Upgradeable")).map(str::to_owned).collect();
     for kind in old.iter().filter(|kind| conditions.iter().all(|(wanted, _)| wanted != kind)) {
         drop_condition(version, kind);
     }
-    for (kind, said) in conditions {
-        set_condition(version, kind, said, now);
+    for (kind, reported) in conditions {
+        set_condition(version, kind, reported, now);
     }
 }
 
 /// One objection gives `Upgradeable` its reason; several have a condition each, and their sum says that there are several.
-fn summed(mut found: Vec<Objection>) -> Vec<(&'static str, Said)> {
+fn summed(mut found: Vec<UpgradeBlocker>) -> Vec<(&'static str, ConditionValue)> {
     if found.len() < 2 {
-        return found.pop().map(|o| ("Upgradeable", Said::new("False", o.reason, o.message))).into_iter().collect();
+        return found.pop().map(|o| ("Upgradeable", ConditionValue::new("False", o.reason, o.message))).into_iter().collect();
     }
     let reasons: Vec<&str> = found.iter().map(|o| o.reason.as_str()).collect();
     let messages: Vec<&str> = found.iter().map(|o| o.message.as_str()).collect();
@@ -54,14 +54,14 @@ fn summed(mut found: Vec<Objection>) -> Vec<(&'static str, Said)> {
         reasons.join(","),
         messages.join("\n* ")
     );
-    let sum = ("Upgradeable", Said::new("False", "MultipleReasons", message));
+    let sum = ("Upgradeable", ConditionValue::new("False", "MultipleReasons", message));
     // An update that is under way says `True` of itself.
-    let status = |o: &Objection| if o.reason == "UpdateInProgress" { "True" } else { "False" };
-    let parts = found.iter().map(|o| (o.condition, Said::new(status(o), o.reason.clone(), o.message.clone())));
+    let status = |o: &UpgradeBlocker| if o.reason == "UpdateInProgress" { "True" } else { "False" };
+    let parts = found.iter().map(|o| (o.condition, ConditionValue::new(status(o), o.reason.clone(), o.message.clone())));
     std::iter::once(sum).chain(parts).collect()
 }
 
-fn summed_risks(mut found: Vec<Objection>) -> Vec<(&'static str, Said)> {
+fn summed_risks(mut found: Vec<UpgradeBlocker>) -> Vec<(&'static str, ConditionValue)> {
     let (reason, message) = match found.len() {
         0 => return vec![],
         1 => found.pop().map(|o| (o.reason, o.message)).unwrap_or_default(),
@@ -75,11 +75,11 @@ fn summed_risks(mut found: Vec<Objection>) -> Vec<(&'static str, Said)> {
     };
     // A condition's reason has no dash in it, and these names have.
     let reason = if reason.contains('-') { "RiskNameNotCompatibleWithReasonProperty".to_owned() } else { reason };
-    vec![("Upgradeable", Said::new("False", reason, message))]
+    vec![("Upgradeable", ConditionValue::new("False", reason, message))]
 }
 
-fn checks(cx: &Cx<'_>, version: &Value, running: u64) -> Vec<Objection> {
-    let one = |condition, reason: &str, message: String| Objection { condition, reason: reason.into(), message };
+fn checks(cx: &ReconcileContext<'_>, version: &Value, running: u64) -> Vec<UpgradeBlocker> {
+    let one = |condition, reason: &str, message: String| UpgradeBlocker { condition, reason: reason.into(), message };
     let mut found = vec![];
     if is_overridden(version) {
         let message =
@@ -100,8 +100,8 @@ fn checks(cx: &Cx<'_>, version: &Value, running: u64) -> Vec<Objection> {
     found
 }
 
-fn risks(cx: &Cx<'_>, version: &Value) -> Vec<Objection> {
-    let risk = |reason: String, message: String| Objection { condition: "", reason, message };
+fn risks(cx: &ReconcileContext<'_>, version: &Value) -> Vec<UpgradeBlocker> {
+    let risk = |reason: String, message: String| UpgradeBlocker { condition: "", reason, message };
     let mut found = vec![];
     if condition_is(version, "Progressing", "True") {
         let message = "An update is already in progress and the details are in the Progressing condition.";
@@ -120,7 +120,7 @@ fn risks(cx: &Cx<'_>, version: &Value) -> Vec<Objection> {
 }
 
 /// The gates of a minor release that nobody acknowledged: key and text, by key.
-fn missing_acks(cx: &Cx<'_>, current: u64) -> Vec<(String, String)> {
+fn missing_acks(cx: &ReconcileContext<'_>, current: u64) -> Vec<(String, String)> {
     let Some(gates) = cx.store.get(&CONFIGMAPS, Some(ADMIN_GATES.0), ADMIN_GATES.1) else { return vec![] };
     let acks = cx.store.get(&CONFIGMAPS, Some(ADMIN_ACKS.0), ADMIN_ACKS.1);
     let given = |key: &str| acks.as_ref().is_some_and(|a| a["data"][key] == "true");
@@ -133,24 +133,26 @@ fn missing_acks(cx: &Cx<'_>, current: u64) -> Vec<(String, String)> {
 }
 
 /// An operator that says `Upgradeable=False`.
-struct Objecting {
+struct BlockingOperator {
     operator: String,
     reason: String,
     message: String,
 }
 
-fn objecting(cx: &Cx<'_>) -> Vec<Objecting> {
+fn objecting(cx: &ReconcileContext<'_>) -> Vec<BlockingOperator> {
     let operators = cx.store.list(&CLUSTEROPERATORS);
-    let said = operators.iter().filter_map(|o| condition(o, "Upgradeable").filter(|c| c["status"] == "False").map(|c| (o, c)));
-    said.map(|(o, c)| Objecting {
-        operator: name(o).to_owned(),
-        reason: text(c, "/reason").to_owned(),
-        message: text(c, "/message").to_owned(),
-    })
-    .collect()
+    let reported =
+        operators.iter().filter_map(|o| condition(o, "Upgradeable").filter(|c| c["status"] == "False").map(|c| (o, c)));
+    reported
+        .map(|(o, c)| BlockingOperator {
+            operator: name(o).to_owned(),
+            reason: text(c, "/reason").to_owned(),
+            message: text(c, "/message").to_owned(),
+        })
+        .collect()
 }
 
-fn operators(objecting: &[Objecting]) -> Option<Objection> {
+fn operators(objecting: &[BlockingOperator]) -> Option<UpgradeBlocker> {
     let (reason, message) = match objecting {
         [] => return None,
         [one] => (
@@ -158,7 +160,7 @@ fn operators(objecting: &[Objecting]) -> Option<Objection> {
             format!("Cluster operator {} should not be upgraded between minor versions: {}", one.operator, one.message),
         ),
         many => {
-            let sentence = |o: &Objecting| {
+            let sentence = |o: &BlockingOperator| {
                 let (operator, reason, message) = (&o.operator, &o.reason, &o.message);
                 format!("Cluster operator {operator} should not be upgraded between minor versions: {reason}: {message}")
             };
@@ -168,7 +170,7 @@ fn operators(objecting: &[Objecting]) -> Option<Objection> {
             ("ClusterOperatorsNotUpgradeable".to_owned(), message)
         }
     };
-    Some(Objection { condition: "UpgradeableClusterOperators", reason, message })
+    Some(UpgradeBlocker { condition: "UpgradeableClusterOperators", reason, message })
 }
 
 #[cfg(test)]
@@ -177,8 +179,8 @@ mod tests {
 
     use super::*;
 
-    fn objection(condition: &'static str, reason: &str) -> Objection {
-        Objection { condition, reason: reason.into(), message: format!("because of {reason}") }
+    fn objection(condition: &'static str, reason: &str) -> UpgradeBlocker {
+        UpgradeBlocker { condition, reason: reason.into(), message: format!("because of {reason}") }
     }
 
     #[test]
@@ -186,8 +188,8 @@ mod tests {
         let ack = objection("UpgradeableAdminAckRequired", "AdminAckRequired");
         let credentials = objection("UpgradeableClusterOperators", "MissingUpgradeableAnnotation");
         let updating = objection("UpgradeableUpgradeInProgress", "UpdateInProgress");
-        let seen = |found: Vec<Objection>| -> Vec<(&str, &str, String)> {
-            summed(found).into_iter().map(|(kind, said)| (kind, said.status, said.reason)).collect()
+        let seen = |found: Vec<UpgradeBlocker>| -> Vec<(&str, &str, String)> {
+            summed(found).into_iter().map(|(kind, reported)| (kind, reported.status, reported.reason)).collect()
         };
         assert_eq!(seen(vec![]), []);
         assert_eq!(seen(vec![updating.clone()]), [("Upgradeable", "False", "UpdateInProgress".to_owned())]);
@@ -205,7 +207,7 @@ mod tests {
 
     #[test]
     fn a_risk_with_a_dash_in_its_name_gives_no_reason() {
-        let reason = |found: Vec<Objection>| summed_risks(found).pop().map(|(_, said)| said.reason);
+        let reason = |found: Vec<UpgradeBlocker>| summed_risks(found).pop().map(|(_, reported)| reported.reason);
         let overrides = objection("", "ClusterVersionOverrides");
         let ack = objection("", "AdminAck-ack-5.0-kube-1.37-api-removals-in-5.1");
         assert_eq!(reason(vec![]), None);

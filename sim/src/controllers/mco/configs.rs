@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::controllers::Cx;
+use crate::controllers::ReconcileContext;
 use crate::store::Preconditions;
 use crate::store::resources::{MACHINECONFIGS, NODES};
 use crate::world::json::{annotate, annotation, name};
@@ -14,7 +14,7 @@ const NOT_FOUND: &str = "not found";
 
 /// What a node has to do to get from one config to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Change {
+pub(super) enum ConfigChange {
     /// Nothing but to take the new name: the contents are the same.
     Rename,
     /// Write the operating system anew and reboot.
@@ -24,12 +24,12 @@ pub(super) enum Change {
 }
 
 /// What a change of a node from `current` to `target` costs.
-pub(super) fn change(cx: &Cx<'_>, current: &str, target: &str) -> Change {
+pub(super) fn change(cx: &ReconcileContext<'_>, current: &str, target: &str) -> ConfigChange {
     let config = |name: &str| cx.store.get(&MACHINECONFIGS, None, name).ok_or_else(|| name.to_owned());
     match (config(current), config(target)) {
-        (Err(missing), _) | (_, Err(missing)) => Change::Missing(missing),
-        (Ok(old), Ok(new)) if old["spec"] == new["spec"] => Change::Rename,
-        (Ok(_), Ok(_)) => Change::Reboot,
+        (Err(missing), _) | (_, Err(missing)) => ConfigChange::Missing(missing),
+        (Ok(old), Ok(new)) if old["spec"] == new["spec"] => ConfigChange::Rename,
+        (Ok(_), Ok(_)) => ConfigChange::Reboot,
     }
 }
 
@@ -39,7 +39,7 @@ pub(super) fn not_found(config: &str) -> String {
 }
 
 /// Removes what a pool that is gone rendered, as the garbage collector does.
-pub(super) fn collect(cx: &Cx<'_>, pool_uid: &Value) {
+pub(super) fn collect(cx: &ReconcileContext<'_>, pool_uid: &Value) {
     let owned = |mc: &Value| mc.pointer("/metadata/ownerReferences/0/uid") == Some(pool_uid);
     for config in cx.store.list(&MACHINECONFIGS).iter().filter(|mc| owned(mc)) {
         if cx.store.delete(&MACHINECONFIGS, None, name(config), &Preconditions::default()).is_err() {
@@ -49,8 +49,8 @@ pub(super) fn collect(cx: &Cx<'_>, pool_uid: &Value) {
 }
 
 /// Lets the nodes report whose configs are gone, and recover those whose configs are there again.
-pub(super) fn judge_nodes(cx: &Cx<'_>) {
-    for (node, object) in cx.mirror.nodes.iter().filter(|(_, object)| !is_windows(object)) {
+pub(super) fn check_node_configs(cx: &ReconcileContext<'_>) {
+    for (node, object) in cx.informer.nodes.iter().filter(|(_, object)| !is_windows(object)) {
         let named = ["currentConfig", "desiredConfig"].map(|key| annotation(object, &mco(key)));
         let missing = named.into_iter().find(|config| cx.store.get(&MACHINECONFIGS, None, config).is_none());
         let reported = annotation(object, &mco("reason")).ends_with(NOT_FOUND);

@@ -3,8 +3,8 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use crate::controllers::Cx;
-use crate::controllers::mirror::{Pod, PodKey};
+use crate::controllers::ReconcileContext;
+use crate::controllers::informer::{CachedPod, PodKey};
 use crate::store::Preconditions;
 use crate::store::resources::{PDBS, PODS};
 use crate::world::json::{name, selects};
@@ -19,7 +19,7 @@ const SOON: TimeDelta = TimeDelta::minutes(1);
 /// The pause between later attempts.
 const LATER: TimeDelta = TimeDelta::minutes(5);
 /// When attempts become rarer.
-const PATIENCE: TimeDelta = TimeDelta::minutes(10);
+const BACK_OFF_AFTER: TimeDelta = TimeDelta::minutes(10);
 /// When the node is reported as degraded; the attempts go on.
 const GIVE_WARNING: TimeDelta = TimeDelta::hours(1);
 
@@ -40,8 +40,8 @@ impl Drain {
     }
 
     /// Asks for what is still there to be evicted; says whether the node is empty.
-    pub(super) fn ask(&mut self, cx: &Cx<'_>, node: &str) -> bool {
-        let left: Vec<(&PodKey, &Pod)> = cx.mirror.pods_on(node).filter(|(_, pod)| pod.evictable()).collect();
+    pub(super) fn request_evictions(&mut self, cx: &ReconcileContext<'_>, node: &str) -> bool {
+        let left: Vec<(&PodKey, &CachedPod)> = cx.informer.pods_on(node).filter(|(_, pod)| pod.evictable()).collect();
         if left.is_empty() {
             return true;
         }
@@ -65,7 +65,7 @@ impl Drain {
             self.next = now + WITHIN;
             return;
         }
-        let pause = if now - self.since < PATIENCE { SOON } else { LATER };
+        let pause = if now - self.since < BACK_OFF_AFTER { SOON } else { LATER };
         self.next = now + pause;
         self.attempt = self.next;
         if !self.reported {
@@ -76,7 +76,7 @@ impl Drain {
 }
 
 /// Evicts a pod if its budget allows, as `pods/eviction` does.
-fn evict(cx: &Cx<'_>, (ns, pod_name): &PodKey, pod: &Pod) {
+fn evict(cx: &ReconcileContext<'_>, (ns, pod_name): &PodKey, pod: &CachedPod) {
     // The refusal moves a virtual machine away.
     if refuse_eviction(cx.store, &pod.object, false).is_some() {
         return;

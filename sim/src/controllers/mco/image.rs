@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::controllers::Cx;
+use crate::controllers::ReconcileContext;
 use crate::controllers::node_facts::NodeFacts;
 use crate::store::resources::{MACHINEOSBUILDS, MACHINEOSCONFIGS};
 use crate::world::image_mode::build_name;
@@ -21,7 +21,7 @@ pub(super) enum Image {
 }
 
 impl Image {
-    pub(super) fn of_pool(cx: &Cx<'_>, pool: &Value) -> Self {
+    pub(super) fn of_pool(cx: &ReconcileContext<'_>, pool: &Value) -> Self {
         let configs = cx.store.list(&MACHINEOSCONFIGS);
         let Some(config) = configs.iter().find(|c| text(c, "/spec/machineConfigPool/name") == name(pool)) else {
             return Self::Plain;
@@ -46,7 +46,7 @@ impl Image {
     }
 
     /// Tells a node to run it.
-    pub(super) fn ask_for(&self, node: &mut Value) {
+    pub(super) fn request_on(&self, node: &mut Value) {
         match self {
             Self::Built(image) => annotate(node, &mco("desiredImage"), image),
             Self::Plain | Self::Building => forget(node, "desiredImage"),

@@ -7,28 +7,28 @@ use serde_json::{Value, json};
 
 use super::pool::{pool_of, pools_selecting};
 use crate::clock::rfc3339;
-use crate::controllers::Cx;
+use crate::controllers::ReconcileContext;
 use crate::store::resources::EVENTS;
 use crate::world::json::name;
 
 /// What is known of which nodes belong where.
 #[derive(Debug, Default)]
-pub(super) struct Membership {
+pub(super) struct PoolAssignments {
     /// The pool that each node was in when it was looked at last; nothing before the first look.
     homes: Option<BTreeMap<String, String>>,
     /// Nodes that two pools claim.
     disputed: BTreeSet<String>,
 }
 
-impl Membership {
+impl PoolAssignments {
     /// Takes in which nodes moved, and returns the pools that they are in or were in; `reshaped` is whether pools themselves changed.
-    pub(super) fn follow(&mut self, cx: &Cx<'_>, pools: &[Arc<Value>], reshaped: bool) -> BTreeSet<String> {
+    pub(super) fn follow(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>], reshaped: bool) -> BTreeSet<String> {
         let primed = self.homes.is_some();
         let homes = self.homes.get_or_insert_default();
         let mut touched = BTreeSet::new();
-        let all = reshaped.then(|| cx.mirror.nodes.keys()).into_iter().flatten();
-        for node in cx.news.nodes.iter().chain(all) {
-            let object = cx.mirror.nodes.get(node);
+        let all = reshaped.then(|| cx.informer.nodes.keys()).into_iter().flatten();
+        for node in cx.change_set.nodes.iter().chain(all) {
+            let object = cx.informer.nodes.get(node);
             let home = object.and_then(|o| pool_of(pools, o)).map(str::to_owned);
             let before = match &home {
                 Some(pool) => homes.insert(node.clone(), pool.clone()),
@@ -42,7 +42,7 @@ impl Membership {
                 }
                 _ => _ = self.disputed.remove(node),
             }
-            if cx.news.nodes.contains(node) || (primed && home != before) {
+            if cx.change_set.nodes.contains(node) || (primed && home != before) {
                 touched.extend(home.into_iter().chain(before));
             }
         }
@@ -70,7 +70,7 @@ fn custom_pools(pools: &[Arc<Value>], node: &Value) -> usize {
 }
 
 /// Leaves an event about a node that belongs to no pool because several claim it.
-fn warn(cx: &Cx<'_>, node: &str, object: &Value, claims: usize) {
+fn warn(cx: &ReconcileContext<'_>, node: &str, object: &Value, claims: usize) {
     let at = rfc3339(cx.now);
     let involved = json!({ "apiVersion": "v1", "kind": "Node", "name": node, "uid": object["metadata"]["uid"] });
     cx.create(

@@ -14,23 +14,23 @@ use std::sync::Arc;
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
+use super::informer::ChangeSet;
 use super::ledger::Disruption;
-use super::mirror::News;
 use super::node_facts::NodeFacts;
-use super::{Controller, Cx, earlier};
+use super::{Controller, ReconcileContext, earlier};
 use crate::rng::Rng;
 use crate::store::resources::{
     CLUSTEROPERATORS, CONFIGMAPS, MACHINECONFIGPOOLS, MACHINECONFIGS, MACHINEOSCONFIGS, NETWORKS_CONFIG, NODES,
 };
 use crate::world::config::MCO_IMAGES;
-use crate::world::graph::Release;
-use crate::world::json::{Said, annotate, name, set_condition, text};
+use crate::world::graph::SimRelease;
+use crate::world::json::{ConditionValue, annotate, name, set_condition, text};
 use crate::world::network::Network;
 use crate::world::pools::{
     CERTIFICATES_SINCE, RELEASE, configuration, mco, rendered_name, rendered_object, selected, spell_out_conditions,
 };
 use image::Image;
-use membership::Membership;
+use membership::PoolAssignments;
 use update::NodeUpdate;
 
 /// Seconds during which a pool's status still shows the old green after a new config was rendered.
@@ -39,8 +39,8 @@ const STALE_SECONDS: std::ops::Range<u64> = 10..60;
 /// The machine-config operator.
 pub(super) struct Mco {
     rng: Rng,
-    pools: BTreeMap<String, PoolState>,
-    membership: Membership,
+    pools: BTreeMap<String, PoolSync>,
+    membership: PoolAssignments,
     rolling: operator::Rolling,
     /// Nodes that are being updated.
     updates: BTreeMap<String, NodeUpdate>,
@@ -48,7 +48,7 @@ pub(super) struct Mco {
 
 /// What the operator remembers of a pool.
 #[derive(Debug, Default)]
-struct PoolState {
+struct PoolSync {
     uid: Value,
     /// `spec.machineConfigSelector` and `spec.nodeSelector`, as they were seen last.
     selectors: [Value; 2],
@@ -65,7 +65,7 @@ impl Mco {
         Self {
             rng,
             pools: BTreeMap::new(),
-            membership: Membership::default(),
+            membership: PoolAssignments::default(),
             rolling: operator::Rolling::default(),
             updates: BTreeMap::new(),
         }
@@ -77,18 +77,18 @@ impl Controller for Mco {
         "mco"
     }
 
-    fn concerns(&self, news: &News) -> bool {
+    fn concerns(&self, change_set: &ChangeSet) -> bool {
         let tables = [&MACHINECONFIGPOOLS, &MACHINECONFIGS, &MACHINEOSCONFIGS, &CONFIGMAPS, &CLUSTEROPERATORS, &NETWORKS_CONFIG];
-        !news.nodes.is_empty() || tables.iter().any(|r| news.of(r))
+        !change_set.nodes.is_empty() || tables.iter().any(|r| change_set.of(r))
     }
 
-    fn reconcile(&mut self, cx: &mut Cx<'_>) -> Option<DateTime<Utc>> {
+    fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let release = release(cx);
         let pools = cx.store.list(&MACHINECONFIGPOOLS);
-        let reshaped = self.forget_deleted(cx, &pools) | self.meet_new(&pools);
-        if [&MACHINECONFIGS, &CONFIGMAPS, &NETWORKS_CONFIG].iter().any(|r| cx.news.of(r)) || reshaped {
+        let reshaped = self.forget_deleted(cx, &pools) | self.track_new_pools(&pools);
+        if [&MACHINECONFIGS, &CONFIGMAPS, &NETWORKS_CONFIG].iter().any(|r| cx.change_set.of(r)) || reshaped {
             self.plan_renders(cx, &pools, &release);
-            configs::judge_nodes(cx);
+            configs::check_node_configs(cx);
         }
         self.render_due(cx, &pools, &release);
         let touched = self.membership.follow(cx, &pools, reshaped);
@@ -96,21 +96,21 @@ impl Controller for Mco {
             self.follow(cx, pool, &touched);
         }
         self.step_updates(cx);
-        let patience = operator::report(cx, &release, &mut self.rolling);
-        let pools = self.pools.values().fold(patience, |due, p| earlier(due, earlier(p.render_at, p.sync_at)));
+        let timeout = operator::report(cx, &release, &mut self.rolling);
+        let pools = self.pools.values().fold(timeout, |due, p| earlier(due, earlier(p.render_at, p.sync_at)));
         self.updates.values().fold(pools, |due, u| earlier(due, u.due()))
     }
 }
 
 /// The release whose templates the operator renders from.
-fn release(cx: &Cx<'_>) -> Release {
+fn release(cx: &ReconcileContext<'_>) -> SimRelease {
     let images = cx.store.get(&CONFIGMAPS, Some(MCO_IMAGES.0), MCO_IMAGES.1);
     let version = images.as_ref().map_or("", |m| text(m, "/data/releaseVersion"));
     find_release(cx, version)
 }
 
-fn find_release(cx: &Cx<'_>, version: &str) -> Release {
-    cx.shared.graph.release(version).cloned().unwrap_or_else(|| Release::unlisted(version))
+fn find_release(cx: &ReconcileContext<'_>, version: &str) -> SimRelease {
+    cx.shared.graph.release(version).cloned().unwrap_or_else(|| SimRelease::unlisted(version))
 }
 
 fn selectors(pool: &Value) -> [Value; 2] {
@@ -119,8 +119,8 @@ fn selectors(pool: &Value) -> [Value; 2] {
 
 impl Mco {
     /// Forgets pools that are gone, and lets what they rendered go with them; says whether there was one.
-    fn forget_deleted(&mut self, cx: &Cx<'_>, pools: &[Arc<Value>]) -> bool {
-        let lives = |state: &PoolState| pools.iter().any(|p| p["metadata"]["uid"] == state.uid);
+    fn forget_deleted(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>]) -> bool {
+        let lives = |state: &PoolSync| pools.iter().any(|p| p["metadata"]["uid"] == state.uid);
         let gone: Vec<Value> = self.pools.values().filter(|s| !lives(s)).map(|s| s.uid.clone()).collect();
         self.pools.retain(|_, state| !gone.contains(&state.uid));
         for uid in &gone {
@@ -130,7 +130,7 @@ impl Mco {
     }
 
     /// Takes note of pools that are new or select otherwise than before; says whether there was one.
-    fn meet_new(&mut self, pools: &[Arc<Value>]) -> bool {
+    fn track_new_pools(&mut self, pools: &[Arc<Value>]) -> bool {
         let mut met = false;
         for pool in pools {
             let state = self.pools.entry(name(pool).to_owned()).or_default();
@@ -148,7 +148,7 @@ impl Mco {
     }
 
     /// Notices pools whose sources or templates changed.
-    fn plan_renders(&mut self, cx: &Cx<'_>, pools: &[Arc<Value>], release: &Release) {
+    fn plan_renders(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>], release: &SimRelease) {
         let configs = cx.store.list(&MACHINECONFIGS);
         let network = Network::read(cx.store).rendered();
         for pool in pools {
@@ -169,7 +169,7 @@ impl Mco {
     }
 
     /// Renders: also for paused pools, whose nodes then wait.
-    fn render_due(&mut self, cx: &Cx<'_>, pools: &[Arc<Value>], release: &Release) {
+    fn render_due(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>], release: &SimRelease) {
         let network = Network::read(cx.store).rendered();
         for pool in pools {
             let Some(state) = self.pools.get_mut(name(pool)) else { continue };
@@ -189,7 +189,7 @@ impl Mco {
     }
 
     /// Decides when a pool is looked at, and looks at it.
-    fn follow(&mut self, cx: &mut Cx<'_>, pool: &Value, touched: &BTreeSet<String>) {
+    fn follow(&mut self, cx: &mut ReconcileContext<'_>, pool: &Value, touched: &BTreeSet<String>) {
         let pool_name = name(pool);
         let Some(state) = self.pools.get_mut(pool_name) else { return };
         let target = text(pool, "/spec/configuration/name");
@@ -200,7 +200,7 @@ impl Mco {
             state.sync_at = Some(cx.in_seconds(self.rng.range(delay)));
         } else if state.sync_at.is_none() {
             // What image a pool runs depends on other objects, too.
-            let reimaged = cx.news.of(&MACHINEOSCONFIGS);
+            let reimaged = cx.change_set.of(&MACHINEOSCONFIGS);
             let respecified = pool["metadata"]["generation"] != pool["status"]["observedGeneration"];
             if respecified || reimaged || touched.contains(pool_name) {
                 state.sync_at = Some(cx.in_seconds(self.rng.range(1..5)));
@@ -212,13 +212,13 @@ impl Mco {
     }
 
     /// Chooses nodes to update, and writes the pool's status.
-    fn sync(&mut self, cx: &mut Cx<'_>, pool_name: &str) {
+    fn sync(&mut self, cx: &mut ReconcileContext<'_>, pool_name: &str) {
         let pools = cx.store.list(&MACHINECONFIGPOOLS);
         let Some(pool) = pools.iter().find(|p| name(p) == pool_name) else { return };
         if text(pool, "/spec/configuration/name").is_empty() {
             return;
         }
-        let nodes: Vec<&NodeFacts> = self.membership.nodes_of(pool_name).filter_map(|node| cx.mirror.facts.get(node)).collect();
+        let nodes: Vec<&NodeFacts> = self.membership.nodes_of(pool_name).filter_map(|node| cx.informer.facts.get(node)).collect();
         let image = Image::of_pool(cx, pool);
         let lists_certificates = release(cx).ordinal() >= CERTIFICATES_SINCE;
         cx.modify(&MACHINECONFIGPOOLS, None, pool_name, |p| {
@@ -242,21 +242,21 @@ impl Mco {
         }
     }
 
-    fn begin(&mut self, cx: &Cx<'_>, pool: &str, node: &str, (target, image): (&str, &Image)) {
+    fn begin(&mut self, cx: &ReconcileContext<'_>, pool: &str, node: &str, (target, image): (&str, &Image)) {
         let rendered = cx.store.get(&MACHINECONFIGS, None, target);
         let version = rendered.as_ref().and_then(|mc| mc["metadata"]["annotations"][RELEASE].as_str()).unwrap_or_default();
         cx.modify(&NODES, None, node, |n| {
             annotate(n, &mco("desiredConfig"), target);
-            image.ask_for(n);
+            image.request_on(n);
         });
         let update = NodeUpdate::new(pool, target, find_release(cx, version), cx.in_seconds(self.rng.range(2..6)));
         self.updates.insert(node.to_owned(), update);
     }
 
-    fn step_updates(&mut self, cx: &mut Cx<'_>) {
+    fn step_updates(&mut self, cx: &mut ReconcileContext<'_>) {
         let nodes: Vec<String> = self.updates.keys().cloned().collect();
         for node in nodes {
-            let gone = !cx.mirror.nodes.contains_key(&node);
+            let gone = !cx.informer.nodes.contains_key(&node);
             let Some(update) = self.updates.get_mut(&node) else { continue };
             if gone || update.step(cx, &node, &mut self.rng) {
                 let pool = update.pool.clone();
@@ -271,15 +271,15 @@ impl Mco {
 }
 
 /// Says whether a pool's sources could be rendered: a selector that selects nothing is an error.
-fn show_render(cx: &Cx<'_>, pool: &Value, sources: usize) {
-    let said = if sources > 0 {
-        Said::no()
+fn show_render(cx: &ReconcileContext<'_>, pool: &Value, sources: usize) {
+    let reported = if sources > 0 {
+        ConditionValue::no()
     } else {
         let why = "no MachineConfigs found matching selector";
-        Said::new("True", "", format!("Failed to render configuration for pool {}: {why}", name(pool)))
+        ConditionValue::new("True", "", format!("Failed to render configuration for pool {}: {why}", name(pool)))
     };
     cx.modify(&MACHINECONFIGPOOLS, None, name(pool), |p| {
-        set_condition(p, "RenderDegraded", &said, cx.now);
+        set_condition(p, "RenderDegraded", &reported, cx.now);
         pool::show_degraded(p, cx.now);
         spell_out_conditions(p);
     });

@@ -3,11 +3,11 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use crate::controllers::Cx;
+use crate::controllers::ReconcileContext;
 use crate::store::resources::{CLUSTEROPERATORS, MACHINECONFIGPOOLS, MACHINECONFIGS};
-use crate::world::graph::{Release, kubernetes, ordinal, parse};
-use crate::world::json::{Said, condition, condition_is, name, set_condition, text};
-use crate::world::operators::{MACHINE_CONFIG, Operator};
+use crate::world::graph::{SimRelease, kubernetes, ordinal, parse};
+use crate::world::json::{ConditionValue, condition, condition_is, name, set_condition, text};
+use crate::world::operators::{MACHINE_CONFIG, PayloadOperator};
 use crate::world::pools::{RELEASE, REQUIRED, controller_version, mco};
 
 /// The last minor release whose operator objects to a minor update while pools are updating.
@@ -17,7 +17,7 @@ const MENTIONS_KUBELETS: u64 = 17;
 /// How many minor releases kubelets may be behind before the operator calls them unsupported.
 const SUPPORTED_SKEW: u64 = 1;
 /// How long the operator waits for each node of the required pools before it calls itself degraded.
-const PATIENCE: TimeDelta = TimeDelta::minutes(10);
+const NODE_TIMEOUT: TimeDelta = TimeDelta::minutes(10);
 
 /// The release that the operator brings to the pools, and since when.
 #[derive(Debug, Default)]
@@ -34,8 +34,8 @@ impl Rolling {
 }
 
 /// Writes the operator's status for the release that it renders from; returns when its patience ends.
-pub(super) fn report(cx: &Cx<'_>, release: &Release, rolling: &mut Rolling) -> Option<DateTime<Utc>> {
-    let operator = Operator::named(MACHINE_CONFIG)?;
+pub(super) fn report(cx: &ReconcileContext<'_>, release: &SimRelease, rolling: &mut Rolling) -> Option<DateTime<Utc>> {
+    let operator = PayloadOperator::named(MACHINE_CONFIG)?;
     let object = cx.store.get(&CLUSTEROPERATORS, None, MACHINE_CONFIG)?;
     let pools = cx.store.list(&MACHINECONFIGPOOLS);
     let pools: Vec<&Value> = pools.iter().map(|p| &**p).collect();
@@ -44,24 +44,24 @@ pub(super) fn report(cx: &Cx<'_>, release: &Release, rolling: &mut Rolling) -> O
     let complete = obstacle == Some(None);
     let obstacle = obstacle.flatten();
     let required: u64 = pools.iter().filter(|p| is_required(p)).filter_map(|p| p["status"]["machineCount"].as_u64()).sum();
-    let patience = PATIENCE * i32::try_from(required).unwrap_or(i32::MAX);
-    let overdue = obstacle.as_ref().map(|_| rolling.since(&release.version, cx.now) + patience);
+    let timeout = NODE_TIMEOUT * i32::try_from(required).unwrap_or(i32::MAX);
+    let overdue = obstacle.as_ref().map(|_| rolling.since(&release.version, cx.now) + timeout);
     let upgradeable = upgradeable(cx, &pools, ordinal(&parse(if complete { &release.version } else { &running })));
     let degraded = obstacle.as_ref().filter(|obstacle| obstacle.is_final || overdue.is_some_and(|at| at <= cx.now));
     let degraded = degraded.map(|obstacle| obstacle.degraded(&release.version));
-    let degraded = degraded.or_else(|| failed_resync(cx, &pools, release)).unwrap_or_else(Said::no);
-    let scripted = cx.shared.board.degraded(MACHINE_CONFIG);
+    let degraded = degraded.or_else(|| failed_resync(cx, &pools, release)).unwrap_or_else(ConditionValue::no);
+    let scripted = cx.shared.faults.degraded(MACHINE_CONFIG);
     let objection = cx.shared.shape.not_upgradeable.iter().any(|o| o.operator == MACHINE_CONFIG);
     cx.modify(&CLUSTEROPERATORS, None, MACHINE_CONFIG, |o| {
         if complete {
             let [available, progressing, _] = operator.healthy(&release.version, 0, 0);
             o["status"]["versions"] = operator.versions(&release.version, &release.kubelet());
-            set_condition(o, "Available", &Said::new("True", "AsExpected", available), cx.now);
-            set_condition(o, "Progressing", &Said::new("False", "", progressing), cx.now);
+            set_condition(o, "Available", &ConditionValue::new("True", "AsExpected", available), cx.now);
+            set_condition(o, "Progressing", &ConditionValue::new("False", "", progressing), cx.now);
         }
-        let said = pools.iter().map(|p| (name(p).to_owned(), json!(summary(p))));
+        let reported = pools.iter().map(|p| (name(p).to_owned(), json!(summary(p))));
         let last_error = obstacle.iter().map(|o| ("lastSyncError".to_owned(), json!(o.message)));
-        o["status"]["extension"] = said.chain(last_error).collect::<serde_json::Map<_, _>>().into();
+        o["status"]["extension"] = reported.chain(last_error).collect::<serde_json::Map<_, _>>().into();
         if !scripted {
             set_condition(o, "Degraded", &degraded, cx.now);
         }
@@ -73,10 +73,10 @@ pub(super) fn report(cx: &Cx<'_>, release: &Release, rolling: &mut Rolling) -> O
 }
 
 /// A required pool that is paused with a config pending degrades the operator outside of updates, too.
-fn failed_resync(cx: &Cx<'_>, pools: &[&Value], release: &Release) -> Option<Said> {
+fn failed_resync(cx: &ReconcileContext<'_>, pools: &[&Value], release: &SimRelease) -> Option<ConditionValue> {
     let pending = pools.iter().filter(|pool| pool["spec"]["paused"] == true && !condition_is(pool, "Updated", "True"));
     let Obstacle { message, .. } = pending.filter_map(|pool| obstacle(cx, pool, release)).find(|obstacle| obstacle.is_final)?;
-    Some(Said::new("True", "RequiredPoolsFailed", format!("Failed to resync {} because: {message}", release.version)))
+    Some(ConditionValue::new("True", "RequiredPoolsFailed", format!("Failed to resync {} because: {message}", release.version)))
 }
 
 /// Why the operator is not done with a release.
@@ -88,19 +88,19 @@ struct Obstacle {
 }
 
 impl Obstacle {
-    fn degraded(&self, version: &str) -> Said {
+    fn degraded(&self, version: &str) -> ConditionValue {
         let Self { message, is_final } = self;
         let why = if *is_final {
             message.clone()
         } else {
             format!("error during syncRequiredMachineConfigPools: [context deadline exceeded, {message}]")
         };
-        Said::new("True", "RequiredPoolsFailed", format!("Unable to apply {version}: {why}"))
+        ConditionValue::new("True", "RequiredPoolsFailed", format!("Unable to apply {version}: {why}"))
     }
 }
 
 /// What keeps the operator from being done because of a pool: a degraded one always, a required one until it runs the release.
-fn obstacle(cx: &Cx<'_>, pool: &Value, release: &Release) -> Option<Obstacle> {
+fn obstacle(cx: &ReconcileContext<'_>, pool: &Value, release: &SimRelease) -> Option<Obstacle> {
     let wait = |message| Some(Obstacle { message, is_final: false });
     let (pool_name, counts) = (name(pool), counts(pool));
     if condition_is(pool, "Degraded", "True") {
@@ -153,24 +153,24 @@ fn is_required(pool: &Value) -> bool {
     !pool["metadata"]["labels"][REQUIRED].is_null()
 }
 
-fn upgradeable(cx: &Cx<'_>, pools: &[&Value], running: u64) -> Said {
+fn upgradeable(cx: &ReconcileContext<'_>, pools: &[&Value], running: u64) -> ConditionValue {
     let any = |kind: &str| pools.iter().any(|p| condition_is(p, kind, "True"));
     if any("Degraded") {
         let message = "One or more machine config pools are degraded, please see `oc get mcp` for further details and resolve before upgrading";
-        return Said::new("False", "DegradedPool", message);
+        return ConditionValue::new("False", "DegradedPool", message);
     }
     if running <= OBJECTS_WHILE_UPDATING && any("Updating") {
         let message = "One or more machine config pools are updating, please see `oc get mcp` for further details";
-        return Said::new("False", "PoolUpdating", message);
+        return ConditionValue::new("False", "PoolUpdating", message);
     }
     if running > MENTIONS_KUBELETS || any("Updating") {
-        return Said::new("True", "AsExpected", "");
+        return ConditionValue::new("True", "AsExpected", "");
     }
     let control_plane = kubernetes(running);
-    let oldest = cx.mirror.facts.values().filter_map(|node| node.kubelet).min().unwrap_or(control_plane);
+    let oldest = cx.informer.facts.values().filter_map(|node| node.kubelet).min().unwrap_or(control_plane);
     match control_plane.saturating_sub(oldest) {
-        0 => Said::new("True", "AsExpected", ""),
-        skew if skew <= SUPPORTED_SKEW => Said::new(
+        0 => ConditionValue::new("True", "AsExpected", ""),
+        skew if skew <= SUPPORTED_SKEW => ConditionValue::new(
             "True",
             "KubeletSkewPresent",
             "One or more nodes have an older kubelet than the control plane; this is supported",
@@ -181,7 +181,7 @@ fn upgradeable(cx: &Cx<'_>, pools: &[&Value], running: u64) -> Said {
                  so that they have a kubelet version of at least 1.{}.",
                 control_plane - SUPPORTED_SKEW
             );
-            Said::new("True", "KubeletSkewUnsupported", message)
+            ConditionValue::new("True", "KubeletSkewUnsupported", message)
         }
     }
 }
@@ -192,8 +192,8 @@ fn summary(pool: &Value) -> String {
     let (total, updated, ready) = (count("machineCount"), count("updatedMachineCount"), count("readyMachineCount"));
     let target = text(pool, "/spec/configuration/name");
     let failing = |kind, what| {
-        let said = condition(pool, kind).filter(|c| c["status"] == "True")?;
-        Some(format!("pool is degraded because {what} with {:?}: {:?}", text(said, "/reason"), text(said, "/message")))
+        let reported = condition(pool, kind).filter(|c| c["status"] == "True")?;
+        Some(format!("pool is degraded because {what} with {:?}: {:?}", text(reported, "/reason"), text(reported, "/message")))
     };
     if let Some(why) = failing("RenderDegraded", "rendering fails").or_else(|| failing("NodeDegraded", "nodes fail")) {
         return why;

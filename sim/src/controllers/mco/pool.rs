@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::image::Image;
 use crate::controllers::node_facts::NodeFacts;
-use crate::world::json::{Said, condition_is, name, selects, set_condition, text};
+use crate::world::json::{ConditionValue, condition_is, name, selects, set_condition, text};
 use crate::world::placement::is_windows;
 use crate::world::pools::spell_out_conditions;
 
@@ -94,19 +94,25 @@ pub(super) fn write_status(pool: &mut Value, nodes: &[&NodeFacts], image: &Image
         status["configuration"] = json!({ "name": target });
     }
     let (is_updated, is_updating) = match (settled, paused) {
-        (true, _) => (Said::new("True", "", format!("All nodes are updated with MachineConfig {target}")), Said::no()),
-        (false, true) => (Said::no(), Said::new("False", "", format!("Pool is paused; will not update to {target}"))),
-        (false, false) => (Said::no(), Said::new("True", "", format!("All nodes are updating to MachineConfig {target}"))),
+        (true, _) => {
+            (ConditionValue::new("True", "", format!("All nodes are updated with MachineConfig {target}")), ConditionValue::no())
+        }
+        (false, true) => {
+            (ConditionValue::no(), ConditionValue::new("False", "", format!("Pool is paused; will not update to {target}")))
+        }
+        (false, false) => {
+            (ConditionValue::no(), ConditionValue::new("True", "", format!("All nodes are updating to MachineConfig {target}")))
+        }
     };
     let reports: Vec<String> = failing.iter().map(|(node, why)| format!("Node {node} is reporting: \"{why}\"")).collect();
     let node_degraded = if failing.is_empty() {
-        Said::no()
+        ConditionValue::no()
     } else {
         let reason = format!("{} nodes are reporting degraded status on sync", failing.len());
-        Said::new("True", reason, reports.join(", "))
+        ConditionValue::new("True", reason, reports.join(", "))
     };
-    for (kind, said) in [("Updated", is_updated), ("Updating", is_updating), ("NodeDegraded", node_degraded)] {
-        set_condition(pool, kind, &said, now);
+    for (kind, reported) in [("Updated", is_updated), ("Updating", is_updating), ("NodeDegraded", node_degraded)] {
+        set_condition(pool, kind, &reported, now);
     }
     show_degraded(pool, now);
     spell_out_conditions(pool);
@@ -115,13 +121,13 @@ pub(super) fn write_status(pool: &mut Value, nodes: &[&NodeFacts], image: &Image
 /// Writes the condition that sums up why a pool is degraded.
 pub(super) fn show_degraded(pool: &mut Value, now: DateTime<Utc>) {
     let degraded = ["RenderDegraded", "NodeDegraded"].iter().any(|kind| condition_is(pool, kind, "True"));
-    set_condition(pool, "Degraded", &if degraded { Said::yes() } else { Said::no() }, now);
+    set_condition(pool, "Degraded", &if degraded { ConditionValue::yes() } else { ConditionValue::no() }, now);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::world::nodes::mco;
+    use crate::world::pools::mco;
 
     fn node(name: &str, zone: &str, config: &str, ready: bool, cordoned: bool) -> NodeFacts {
         NodeFacts::read(&json!({

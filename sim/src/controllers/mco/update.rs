@@ -3,15 +3,15 @@
 use chrono::{DateTime, Utc};
 use serde_json::json;
 
-use super::configs::{self, Change};
+use super::configs::{self, ConfigChange};
 use super::drain::Drain;
 use super::image;
 use crate::clock::rfc3339;
 use crate::controllers::hosts::{add_taint, remove_taints};
-use crate::controllers::{Cx, minutes};
+use crate::controllers::{ReconcileContext, minutes};
 use crate::rng::Rng;
 use crate::store::resources::NODES;
-use crate::world::graph::Release;
+use crate::world::graph::SimRelease;
 use crate::world::json::{annotate, annotation, cordoned, node_ready};
 use crate::world::pools::mco;
 
@@ -24,13 +24,13 @@ const SIGMA: f64 = 0.3;
 pub(super) struct NodeUpdate {
     pub(super) pool: String,
     target: String,
-    release: Release,
-    phase: Phase,
+    release: SimRelease,
+    phase: NodeUpdatePhase,
 }
 
 /// What happens to the node next.
 #[derive(Clone, Copy, Debug)]
-enum Phase {
+enum NodeUpdatePhase {
     /// The daemon sees its new config then.
     Told(DateTime<Utc>),
     /// The controller cordons it then.
@@ -46,47 +46,51 @@ enum Phase {
 }
 
 impl NodeUpdate {
-    pub(super) fn new(pool: &str, target: &str, release: Release, due: DateTime<Utc>) -> Self {
-        Self { pool: pool.to_owned(), target: target.to_owned(), release, phase: Phase::Told(due) }
+    pub(super) fn new(pool: &str, target: &str, release: SimRelease, due: DateTime<Utc>) -> Self {
+        Self { pool: pool.to_owned(), target: target.to_owned(), release, phase: NodeUpdatePhase::Told(due) }
     }
 
     /// When it goes on by itself.
     pub(super) fn due(&self) -> Option<DateTime<Utc>> {
         match self.phase {
-            Phase::Told(at) | Phase::Asked(at) | Phase::Writing(at) | Phase::Settling(at) | Phase::Uncordoning(at) => Some(at),
-            Phase::Draining(drain) => Some(drain.next),
-            Phase::Booting => None,
+            NodeUpdatePhase::Told(at)
+            | NodeUpdatePhase::Asked(at)
+            | NodeUpdatePhase::Writing(at)
+            | NodeUpdatePhase::Settling(at)
+            | NodeUpdatePhase::Uncordoning(at) => Some(at),
+            NodeUpdatePhase::Draining(drain) => Some(drain.next),
+            NodeUpdatePhase::Booting => None,
         }
     }
 
     /// Goes on if it is time; says whether the node is done.
-    pub(super) fn step(&mut self, cx: &mut Cx<'_>, node: &str, rng: &mut Rng) -> bool {
+    pub(super) fn step(&mut self, cx: &mut ReconcileContext<'_>, node: &str, rng: &mut Rng) -> bool {
         if self.due().is_some_and(|at| at > cx.now) {
             return false;
         }
         match self.phase {
-            Phase::Told(_) => return self.weigh(cx, node, rng),
-            Phase::Asked(_) => {
+            NodeUpdatePhase::Told(_) => return self.classify_change(cx, node, rng),
+            NodeUpdatePhase::Asked(_) => {
                 cordon(cx, node);
-                self.phase = Phase::Draining(Drain::new(cx.now));
+                self.phase = NodeUpdatePhase::Draining(Drain::new(cx.now));
             }
-            Phase::Draining(drain) => self.drain(cx, node, drain, rng),
-            Phase::Writing(_) => {
+            NodeUpdatePhase::Draining(drain) => self.drain(cx, node, drain, rng),
+            NodeUpdatePhase::Writing(_) => {
                 cx.shared.reboot(node, self.release.clone(), cx.now, rng);
-                self.phase = Phase::Booting;
+                self.phase = NodeUpdatePhase::Booting;
             }
-            Phase::Booting => {
-                let ready = cx.mirror.nodes.get(node).is_some_and(|n| node_ready(n));
+            NodeUpdatePhase::Booting => {
+                let ready = cx.informer.nodes.get(node).is_some_and(|n| node_ready(n));
                 if ready && cx.shared.is_up(node) {
-                    self.phase = Phase::Settling(cx.in_seconds(rng.range(5..20)));
+                    self.phase = NodeUpdatePhase::Settling(cx.in_seconds(rng.range(5..20)));
                 }
             }
-            Phase::Settling(_) => {
+            NodeUpdatePhase::Settling(_) => {
                 let uncordon = format!("uncordon-{}", self.target);
                 set(cx, node, &[("desiredDrain", &uncordon)]);
-                self.phase = Phase::Uncordoning(cx.in_seconds(rng.range(2..6)));
+                self.phase = NodeUpdatePhase::Uncordoning(cx.in_seconds(rng.range(2..6)));
             }
-            Phase::Uncordoning(_) => {
+            NodeUpdatePhase::Uncordoning(_) => {
                 uncordon(cx, node, &self.target);
                 return true;
             }
@@ -95,47 +99,47 @@ impl NodeUpdate {
     }
 
     /// Looks at what the new config changes; says whether the node is done with it.
-    fn weigh(&mut self, cx: &mut Cx<'_>, node: &str, rng: &mut Rng) -> bool {
-        let current = cx.mirror.nodes.get(node).map_or_else(String::new, |n| annotation(n, &mco("currentConfig")).to_owned());
+    fn classify_change(&mut self, cx: &mut ReconcileContext<'_>, node: &str, rng: &mut Rng) -> bool {
+        let current = cx.informer.nodes.get(node).map_or_else(String::new, |n| annotation(n, &mco("currentConfig")).to_owned());
         // Another image is written and booted, even if the config is the same.
-        let reimaged = cx.mirror.nodes.get(node).is_some_and(|n| !image::is_done(n));
+        let reimaged = cx.informer.nodes.get(node).is_some_and(|n| !image::is_done(n));
         match configs::change(cx, &current, &self.target) {
-            Change::Rename if reimaged => self.ask_for_drain(cx, node, rng),
-            Change::Missing(config) => {
+            ConfigChange::Rename if reimaged => self.request_drain(cx, node, rng),
+            ConfigChange::Missing(config) => {
                 set(cx, node, &[("state", "Degraded"), ("reason", &configs::not_found(&config))]);
                 return true;
             }
-            Change::Rename => {
+            ConfigChange::Rename => {
                 set(cx, node, &[("state", "Working"), ("reason", "")]);
-                self.phase = Phase::Settling(cx.in_seconds(rng.range(1..4)));
+                self.phase = NodeUpdatePhase::Settling(cx.in_seconds(rng.range(1..4)));
             }
             // There is nowhere for the pods of a single node to go.
-            Change::Reboot if cx.shared.shape.control_plane == 1 => {
+            ConfigChange::Reboot if cx.shared.shape.control_plane == 1 => {
                 set(cx, node, &[("state", "Working"), ("reason", "")]);
                 self.write(cx, rng);
             }
-            Change::Reboot => self.ask_for_drain(cx, node, rng),
+            ConfigChange::Reboot => self.request_drain(cx, node, rng),
         }
         false
     }
 
-    fn ask_for_drain(&mut self, cx: &Cx<'_>, node: &str, rng: &mut Rng) {
+    fn request_drain(&mut self, cx: &ReconcileContext<'_>, node: &str, rng: &mut Rng) {
         let drain = format!("drain-{}", self.target);
         set(cx, node, &[("state", "Working"), ("reason", ""), ("desiredDrain", &drain)]);
-        self.phase = Phase::Asked(cx.in_seconds(rng.range(1..4)));
+        self.phase = NodeUpdatePhase::Asked(cx.in_seconds(rng.range(1..4)));
     }
 
-    fn write(&mut self, cx: &Cx<'_>, rng: &mut Rng) {
+    fn write(&mut self, cx: &ReconcileContext<'_>, rng: &mut Rng) {
         let takes = minutes(rng.lognormal(cx.shared.shape.timing.write_minutes, SIGMA));
-        self.phase = Phase::Writing(cx.now + takes);
+        self.phase = NodeUpdatePhase::Writing(cx.now + takes);
     }
 
-    fn drain(&mut self, cx: &mut Cx<'_>, node: &str, mut drain: Drain, rng: &mut Rng) {
+    fn drain(&mut self, cx: &mut ReconcileContext<'_>, node: &str, mut drain: Drain, rng: &mut Rng) {
         // Somebody else's uncordon is undone.
-        if cx.mirror.nodes.get(node).is_some_and(|n| !cordoned(n)) {
+        if cx.informer.nodes.get(node).is_some_and(|n| !cordoned(n)) {
             cordon(cx, node);
         }
-        if drain.ask(cx, node) {
+        if drain.request_evictions(cx, node) {
             let applied = format!("drain-{}", self.target);
             set(cx, node, &[("lastAppliedDrain", &applied), ("state", "Working"), ("reason", "")]);
             self.write(cx, rng);
@@ -148,11 +152,11 @@ impl NodeUpdate {
             );
             set(cx, node, &[("state", "Degraded"), ("reason", &reason)]);
         }
-        self.phase = Phase::Draining(drain);
+        self.phase = NodeUpdatePhase::Draining(drain);
     }
 }
 
-fn set(cx: &Cx<'_>, node: &str, annotations: &[(&str, &str)]) {
+fn set(cx: &ReconcileContext<'_>, node: &str, annotations: &[(&str, &str)]) {
     cx.modify(&NODES, None, node, |n| {
         for (key, value) in annotations {
             annotate(n, &mco(key), value);
@@ -160,7 +164,7 @@ fn set(cx: &Cx<'_>, node: &str, annotations: &[(&str, &str)]) {
     });
 }
 
-fn cordon(cx: &Cx<'_>, node: &str) {
+fn cordon(cx: &ReconcileContext<'_>, node: &str) {
     cx.modify(&NODES, None, node, |n| {
         n["spec"]["unschedulable"] = json!(true);
         add_taint(n, UNSCHEDULABLE, "NoSchedule");
@@ -171,7 +175,7 @@ fn cordon(cx: &Cx<'_>, node: &str) {
     });
 }
 
-fn uncordon(cx: &Cx<'_>, node: &str, target: &str) {
+fn uncordon(cx: &ReconcileContext<'_>, node: &str, target: &str) {
     cx.modify(&NODES, None, node, |n| {
         n["spec"].as_object_mut().map(|s| s.remove("unschedulable"));
         remove_taints(n, UNSCHEDULABLE);

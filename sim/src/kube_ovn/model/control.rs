@@ -2,56 +2,56 @@
 
 use chrono::TimeDelta;
 
-use super::World;
-use super::data::{Client, Pending, Reply};
+use super::RaftModel;
+use super::data::{CommandReply, OvsdbClient, Pending};
 use super::raft::{begin_removal, leave, mark};
-use super::server::{Data, Server};
+use super::server::{Data, ModelServer};
 use super::status::{short, status};
 use crate::containers::Output;
-use crate::kube_ovn::Database;
+use crate::kube_ovn::OvnDb;
 
 /// What a server answers: a text, or an error's.
-type Answer = Result<String, String>;
+type AppctlResult = Result<String, String>;
 
-impl World {
+impl RaftModel {
     /// Runs a command in a pod, or goes on with one; `None` if there is no such command, or no such pod.
-    pub(super) fn command(&mut self, pod: &str, words: &[String], since: Option<Pending>) -> Option<Reply> {
+    pub(super) fn command(&mut self, pod: &str, words: &[String], since: Option<Pending>) -> Option<CommandReply> {
         self.pods.get(pod)?;
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         match words.split_first()? {
             (tool @ &("ovn-appctl" | "ovs-appctl"), rest) => Some(self.control(pod, tool, rest)),
-            (tool @ &("ovn-nbctl" | "ovn-sbctl"), rest) => Some(self.transact(&Client { pod, tool }, rest, since)),
+            (tool @ &("ovn-nbctl" | "ovn-sbctl"), rest) => Some(self.transact(&OvsdbClient { pod, tool }, rest, since)),
             (&"ovsdb-client", rest) => Some(self.back_up(pod, rest)),
             _ => None,
         }
     }
 
     /// Whether a server's sockets are not read.
-    pub(super) fn hangs(&self, pod: &str, database: Database) -> bool {
+    pub(super) fn hangs(&self, pod: &str, database: OvnDb) -> bool {
         self.suspended.contains(pod) || self.hung.contains(&(pod.to_owned(), database))
     }
 
-    fn control(&mut self, pod: &str, tool: &str, words: &[&str]) -> Reply {
+    fn control(&mut self, pod: &str, tool: &str, words: &[&str]) -> CommandReply {
         let (target, words) = match words {
             ["-t" | "--target", target, rest @ ..] => (*target, rest),
             [first, rest @ ..] => (first.strip_prefix("--target=").unwrap_or_default(), rest),
             [] => ("", words),
         };
-        let nobody = format!("{tool}: cannot connect to \"{target}\" (No such file or directory)\n");
-        let database = Database::BOTH.into_iter().find(|database| database.control() == target);
+        let unreachable = format!("{tool}: cannot connect to \"{target}\" (No such file or directory)\n");
+        let database = OvnDb::BOTH.into_iter().find(|database| database.control() == target);
         let Some(database) = database.filter(|database| self.servers_of(*database).contains_key(pod)) else {
-            return Reply::Now(Output::failed(1, nobody));
+            return CommandReply::Now(Output::failed(1, unreachable));
         };
         if self.hangs(pod, database) {
-            return Reply::Hangs;
+            return CommandReply::Hangs;
         }
-        Reply::Now(match self.ask(pod, database, words) {
-            Ok(text) => Output::said(text),
+        CommandReply::Now(match self.ask(pod, database, words) {
+            Ok(text) => Output::success(text),
             Err(text) => Output::failed(2, format!("{text}\n{tool}: {target}: server returned an error\n")),
         })
     }
 
-    fn ask(&mut self, pod: &str, database: Database, words: &[&str]) -> Answer {
+    fn ask(&mut self, pod: &str, database: OvnDb, words: &[&str]) -> AppctlResult {
         let now = self.now;
         let invalid = || "command has wrong number of arguments".to_owned();
         let (command, arguments) = words.split_first().ok_or_else(invalid)?;
@@ -78,7 +78,7 @@ impl World {
     }
 
     /// Takes out the server that fits a name best, whatever it is called: with one server left, that is always itself.
-    fn kick(&mut self, pod: &str, database: Database, name: &str) -> Answer {
+    fn kick(&mut self, pod: &str, database: OvnDb, name: &str) -> AppctlResult {
         let Some(server) = self.servers_of(database).get(pod) else { return Err("unknown cluster".to_owned()) };
         let scores = server.disk.config().into_iter().map(|(id, address)| (score(id, &address, name), id));
         let mut scores: Vec<(usize, uuid::Uuid)> = scores.collect();
@@ -96,21 +96,21 @@ impl World {
             return self.remove(pod, database, id);
         }
         let leader = server.leader;
-        let told = self.on(database, |servers, net| {
+        let reported = self.on(database, |servers, net| {
             let leader = servers.iter_mut().find(|(at, s)| Some(s.id()) == leader && net.reach(pod, at))?.1;
             if leader.leading().is_some() && leader.disk.config().contains_key(&id) {
                 mark(leader, id);
             }
             Some(())
         });
-        told.map_or_else(
+        reported.map_or_else(
             || Err("failed to send removal request".to_owned()),
             |()| Ok("sent removal request to leader\n".to_owned()),
         )
     }
 
     /// As the leader that was asked directly.
-    fn remove(&mut self, pod: &str, database: Database, id: uuid::Uuid) -> Answer {
+    fn remove(&mut self, pod: &str, database: OvnDb, id: uuid::Uuid) -> AppctlResult {
         let Some(server) = self.servers_of(database).get_mut(pod) else { return Err("unknown cluster".to_owned()) };
         let cluster = server.disk.cluster.map(short).unwrap_or_default();
         let failed =
@@ -128,7 +128,7 @@ impl World {
         Ok("started removal\n".to_owned())
     }
 
-    fn leave(&mut self, pod: &str, database: Database) -> Answer {
+    fn leave(&mut self, pod: &str, database: OvnDb) -> AppctlResult {
         let Some(server) = self.servers_of(database).get(pod) else { return Err("unknown cluster".to_owned()) };
         if server.leaving {
             return Err("already in progress leaving cluster".to_owned());
@@ -153,7 +153,7 @@ fn score(id: uuid::Uuid, address: &str, name: &str) -> usize {
     if id.to_string().starts_with(name) { name.len() } else { 0 }
 }
 
-fn change_timer(server: &mut Server, millis: &str) -> Answer {
+fn change_timer(server: &mut ModelServer, millis: &str) -> AppctlResult {
     let wanted: i64 = millis.parse().map_err(|_| "election timer must be between 100 and 600000, in msec.".to_owned())?;
     if server.leading().is_none() {
         return Err("election timer must be changed through leader.".to_owned());

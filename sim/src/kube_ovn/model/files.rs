@@ -5,13 +5,13 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::World;
+use super::RaftModel;
 use super::server::Disk;
-use crate::kube_ovn::Database;
+use crate::kube_ovn::OvnDb;
 use crate::kube_ovn::log_file::{first, record};
 
 /// Reads a server's file; none if there is none.
-pub(super) fn load(path: &Path, database: Database) -> Result<Option<Disk>, String> {
+pub(super) fn load(path: &Path, database: OvnDb) -> Result<Option<Disk>, String> {
     let bytes = match fs::read(path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
@@ -23,13 +23,13 @@ pub(super) fn load(path: &Path, database: Database) -> Result<Option<Disk>, Stri
 }
 
 /// Writes a server's file; its directory may have been moved away under it.
-pub(super) fn save(path: &Path, database: Database, disk: &Disk) {
+pub(super) fn save(path: &Path, database: OvnDb, disk: &Disk) {
     if let Err(error) = fs::write(path, text(database, disk)) {
         tracing::debug!(%error, path = %path.display(), "a modelled server's file was not written");
     }
 }
 
-fn text(database: Database, disk: &Disk) -> String {
+fn text(database: OvnDb, disk: &Disk) -> String {
     let mut header =
         json!({ "name": database.schema(), "server_id": disk.id, "local_address": disk.address, "model": json!(disk) });
     if let Some(cluster) = disk.cluster.filter(|_| disk.remotes.is_empty()) {
@@ -48,7 +48,7 @@ pub(super) fn remove(path: &Path) {
     }
 }
 
-impl World {
+impl RaftModel {
     /// Writes what changed to the disks.
     pub(super) fn save(&mut self) {
         for (database, servers) in &self.servers {

@@ -16,11 +16,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
-use data::Reply;
+use data::CommandReply;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
-use super::{Backend, Database, Health, Member};
+use super::{Backend, Health, Member, OvnDb};
 use crate::clock::SimClock;
 use crate::containers::Output;
 use crate::rng::Rng;
@@ -31,13 +31,13 @@ use server::Disk;
 /// The finest step of time.
 const STEP: TimeDelta = TimeDelta::milliseconds(100);
 /// Steps at most between two looks; over longer times the steps are longer.
-const MOST_STEPS: i32 = 20_000;
+const MAX_STEPS: i32 = 20_000;
 
 /// A [`Backend`] without processes.
 #[derive(Clone)]
 pub struct Modelled {
     clock: SimClock,
-    world: Arc<Mutex<World>>,
+    world: Arc<Mutex<RaftModel>>,
 }
 
 impl fmt::Debug for Modelled {
@@ -47,28 +47,28 @@ impl fmt::Debug for Modelled {
 }
 
 /// All pods and servers.
-struct World {
+struct RaftModel {
     /// Until when everything has happened.
     now: DateTime<Utc>,
     rng: Rng,
     pods: BTreeMap<String, Script>,
-    servers: BTreeMap<Database, Servers>,
+    servers: BTreeMap<OvnDb, Servers>,
     suspended: BTreeSet<String>,
     cut: BTreeSet<String>,
-    hung: BTreeSet<(String, Database)>,
-    removed: Vec<(Database, uuid::Uuid)>,
+    hung: BTreeSet<(String, OvnDb)>,
+    removed: Vec<(OvnDb, uuid::Uuid)>,
     /// What stands on the disks.
-    saved: BTreeMap<(String, Database), Disk>,
+    saved: BTreeMap<(String, OvnDb), Disk>,
 }
 
 impl Modelled {
     /// Servers that live by this clock; `seed` decides ids and who is elected.
     pub fn new(clock: SimClock, seed: u64) -> Self {
-        let world = World {
+        let world = RaftModel {
             now: clock.now(),
             rng: Rng::new(seed).fork("raft"),
             pods: BTreeMap::new(),
-            servers: Database::BOTH.map(|database| (database, Servers::new())).into(),
+            servers: OvnDb::BOTH.map(|database| (database, Servers::new())).into(),
             suspended: BTreeSet::new(),
             cut: BTreeSet::new(),
             hung: BTreeSet::new(),
@@ -100,7 +100,7 @@ impl Modelled {
     }
 
     /// Lets a server's control socket no longer answer, or answer again; what it does otherwise goes on.
-    pub fn hang(&self, pod: &str, database: Database, hangs: bool) {
+    pub fn hang(&self, pod: &str, database: OvnDb, hangs: bool) {
         let mut world = self.lock();
         let key = (pod.to_owned(), database);
         if hangs {
@@ -113,19 +113,19 @@ impl Modelled {
     /// Takes a pod's servers out of their clusters and in again, as another actor would; nothing where there is no leader.
     pub fn rejoin(&self, pod: &str) {
         let mut world = self.lock();
-        for database in Database::BOTH {
+        for database in OvnDb::BOTH {
             let id = world.rng.uuid();
             world.on(database, |servers, _| raft::exchange(servers, pod, id));
         }
     }
 
     /// The servers that were taken out of a database, each time that one was.
-    pub fn removed(&self) -> Vec<(Database, uuid::Uuid)> {
+    pub fn removed(&self) -> Vec<(OvnDb, uuid::Uuid)> {
         self.lock().removed.clone()
     }
 
     /// The world as it is now.
-    fn lock(&self) -> MutexGuard<'_, World> {
+    fn lock(&self) -> MutexGuard<'_, RaftModel> {
         let mut world = self.world.lock().unwrap_or_else(PoisonError::into_inner);
         world.advance(self.clock.now());
         world
@@ -134,23 +134,24 @@ impl Modelled {
     /// Runs a command until it has an answer.
     async fn answer(self, pod: String, words: Vec<String>) -> Option<Output> {
         /// A socket that nobody reads holds whoever writes to it; longer than anybody waits.
-        const FOR_EVER: Duration = Duration::from_secs(3600);
+        const INDEFINITELY: Duration = Duration::from_secs(3600);
         /// How often a client looks whether its transaction is done.
-        const LOOKS_EVERY: Duration = Duration::from_millis(100);
+        const POLL_INTERVAL: Duration = Duration::from_millis(100);
         /// How a command ends whose own time limit has passed.
         const ALARMED: i32 = 128 + 14;
-        let patience = words.iter().find_map(|word| word.strip_prefix("--timeout=")?.parse().ok()).map(Duration::from_secs);
-        let until = patience.map(|patience| self.clock.now() + patience);
+        let election_deadline =
+            words.iter().find_map(|word| word.strip_prefix("--timeout=")?.parse().ok()).map(Duration::from_secs);
+        let until = election_deadline.map(|election_deadline| self.clock.now() + election_deadline);
         let mut since = None;
         loop {
             let reply = self.lock().command(&pod, &words, since);
             match reply {
                 None => return None,
-                Some(Reply::Now(output)) => return Some(output),
-                Some(Reply::Hangs) => self.clock.sleep(patience.unwrap_or(FOR_EVER)).await,
-                Some(Reply::Later(state)) => {
+                Some(CommandReply::Now(output)) => return Some(output),
+                Some(CommandReply::Hangs) => self.clock.sleep(election_deadline.unwrap_or(INDEFINITELY)).await,
+                Some(CommandReply::Later(state)) => {
                     since = Some(state);
-                    self.clock.sleep(LOOKS_EVERY).await;
+                    self.clock.sleep(POLL_INTERVAL).await;
                 }
             }
             if until.is_some_and(|until| self.clock.now() >= until) {
@@ -182,7 +183,7 @@ impl Backend for Modelled {
         };
     }
 
-    fn crash(&self, pod: &str, database: Database) {
+    fn crash(&self, pod: &str, database: OvnDb) {
         self.lock().servers_of(database).remove(pod);
     }
 
@@ -191,13 +192,13 @@ impl Backend for Modelled {
     }
 }
 
-impl World {
-    fn servers_of(&mut self, database: Database) -> &mut Servers {
+impl RaftModel {
+    fn servers_of(&mut self, database: OvnDb) -> &mut Servers {
         self.servers.entry(database).or_default()
     }
 
     /// Works on the servers of a database.
-    fn on<T>(&mut self, database: Database, work: impl FnOnce(&mut Servers, &mut Net<'_>) -> T) -> T {
+    fn on<T>(&mut self, database: OvnDb, work: impl FnOnce(&mut Servers, &mut Net<'_>) -> T) -> T {
         let Self { now, rng, servers, suspended, cut, .. } = self;
         let mut net = Net { now: *now, rng, suspended, cut };
         work(servers.entry(database).or_default(), &mut net)
@@ -205,11 +206,11 @@ impl World {
 
     /// Lets everything happen until `to`.
     fn advance(&mut self, to: DateTime<Utc>) {
-        let step = ((to - self.now) / MOST_STEPS).max(STEP);
+        let step = ((to - self.now) / MAX_STEPS).max(STEP);
         while self.now < to {
             // Where nothing would happen, the last step is enough: it lets everybody be heard.
             self.now = if self.is_settled() { to } else { (self.now + step).min(to) };
-            for database in Database::BOTH {
+            for database in OvnDb::BOTH {
                 let gone = self.on(database, raft::step);
                 self.removed.extend(gone.into_iter().map(|id| (database, id)));
             }
@@ -220,6 +221,6 @@ impl World {
 
     fn is_settled(&mut self) -> bool {
         self.scripts_rest()
-            && Database::BOTH.into_iter().all(|database| self.on(database, |servers, net| raft::is_settled(servers, net)))
+            && OvnDb::BOTH.into_iter().all(|database| self.on(database, |servers, net| raft::is_settled(servers, net)))
     }
 }

@@ -5,16 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, TimeDelta, Utc};
 use uuid::Uuid;
 
-use super::server::{Adding, Data, Election, Leading, Part, Server};
+use super::server::{Candidacy, Data, JoiningServer, LeaderState, ModelServer, ServerRole};
 use crate::rng::Rng;
 
 /// How often a server asks again to be taken in or out.
-const ASKS_EVERY: TimeDelta = TimeDelta::seconds(1);
+const REQUEST_INTERVAL: TimeDelta = TimeDelta::seconds(1);
 /// How long a new server is sent the log.
 const CATCHES_UP_IN: TimeDelta = TimeDelta::seconds(1);
 
 /// Running servers of one database, by pod.
-pub(super) type Servers = BTreeMap<String, Server>;
+pub(super) type Servers = BTreeMap<String, ModelServer>;
 
 /// What happens to servers from outside.
 pub(super) struct Net<'a> {
@@ -37,7 +37,7 @@ impl Net<'_> {
     }
 
     /// When a server without a leader stands for election.
-    pub(super) fn patience(&mut self, server: &Server) -> DateTime<Utc> {
+    pub(super) fn election_deadline(&mut self, server: &ModelServer) -> DateTime<Utc> {
         let timer = server.disk.timer();
         let more = self.rng.range(0..timer.num_milliseconds().unsigned_abs());
         self.now + timer + TimeDelta::milliseconds(i64::try_from(more).unwrap_or(0))
@@ -56,11 +56,11 @@ pub(super) fn step(servers: &mut Servers, net: &mut Net<'_>) -> Vec<Uuid> {
             if server.leading().is_some() {
                 gone.extend(lead(&pod, &mut server, servers, net));
             } else if server.is_joining() {
-                ask_in(&pod, &mut server, servers, net);
+                request_join(&pod, &mut server, servers, net);
             } else if server.leaving {
-                ask_out(&pod, &mut server, servers, net);
+                request_leave(&pod, &mut server, servers, net);
             } else if server.has_leader(net.now) {
-                server.due = net.patience(&server);
+                server.due = net.election_deadline(&server);
             } else if server.due <= net.now {
                 stand(&pod, &mut server, servers, net, "timeout");
             }
@@ -72,14 +72,14 @@ pub(super) fn step(servers: &mut Servers, net: &mut Net<'_>) -> Vec<Uuid> {
 
 /// Whether nothing would happen for as long as nothing comes from outside.
 pub(super) fn is_settled(servers: &Servers, net: &Net<'_>) -> bool {
-    let busy = |leading: &Leading| {
+    let busy = |leading: &LeaderState| {
         !(leading.adding.is_empty() && leading.committing.is_empty() && leading.marked.is_empty() && leading.removing.is_none())
     };
     servers.iter().filter(|(pod, server)| net.moves(pod) && !server.disk.left).all(|(pod, server)| match &server.part {
-        Part::Leader(leading) => {
+        ServerRole::Leader(leading) => {
             !busy(leading) && server.commit == server.disk.log.len() && has_majority(pod, server, servers, net)
         }
-        Part::Follower | Part::Candidate => {
+        ServerRole::Follower | ServerRole::Candidate => {
             let leader = servers.iter().find(|(_, other)| other.leading().is_some() && Some(other.id()) == server.leader);
             let followed = leader.is_some_and(|(at, leader)| {
                 net.reach(pod, at)
@@ -93,7 +93,7 @@ pub(super) fn is_settled(servers: &Servers, net: &Net<'_>) -> bool {
 }
 
 /// Whether a leader is heard by most of the members.
-fn has_majority(pod: &str, leader: &Server, servers: &Servers, net: &Net<'_>) -> bool {
+fn has_majority(pod: &str, leader: &ModelServer, servers: &Servers, net: &Net<'_>) -> bool {
     let config = leader.disk.config();
     let others =
         servers.iter().filter(|(other, s)| net.reach(pod, other) && config.contains_key(&s.id()) && !s.disk.left).count();
@@ -101,10 +101,10 @@ fn has_majority(pod: &str, leader: &Server, servers: &Servers, net: &Net<'_>) ->
 }
 
 /// Notes who is connected with whom.
-fn connect(pod: &str, server: &mut Server, servers: &Servers, net: &Net<'_>) {
+fn connect(pod: &str, server: &mut ModelServer, servers: &Servers, net: &Net<'_>) {
     let known = server.disk.config();
     let adding: BTreeSet<Uuid> = server.leading().map(|l| l.adding.keys().copied().collect()).unwrap_or_default();
-    let concerns = |other: &Server| {
+    let concerns = |other: &ModelServer| {
         let mutual = known.contains_key(&other.id()) || other.disk.config().contains_key(&server.disk.id);
         !other.disk.left && (mutual || adding.contains(&other.id()) || server.leader == Some(other.id()))
     };
@@ -114,7 +114,7 @@ fn connect(pod: &str, server: &mut Server, servers: &Servers, net: &Net<'_>) {
     server.connected = now;
 }
 
-fn lead(pod: &str, leader: &mut Server, servers: &mut Servers, net: &mut Net<'_>) -> Vec<Uuid> {
+fn lead(pod: &str, leader: &mut ModelServer, servers: &mut Servers, net: &mut Net<'_>) -> Vec<Uuid> {
     let config = leader.disk.config();
     for (_, other) in servers.iter_mut().filter(|(at, _)| net.reach(pod, at)) {
         let id = other.id();
@@ -124,11 +124,11 @@ fn lead(pod: &str, leader: &mut Server, servers: &mut Servers, net: &mut Net<'_>
         }
         if other.disk.term > leader.disk.term {
             leader.enter_term(other.disk.term);
-            leader.due = net.patience(leader);
+            leader.due = net.election_deadline(leader);
             return vec![];
         }
         other.follow(leader, net.now);
-        leader.heard.insert(id, net.now);
+        leader.last_contact.insert(id, net.now);
         let has = other.disk.log.len();
         if let Some(leading) = leader.leading_mut() {
             leading.matched.insert(id, has);
@@ -136,8 +136,8 @@ fn lead(pod: &str, leader: &mut Server, servers: &mut Servers, net: &mut Net<'_>
     }
     let (now, timer) = (net.now, leader.disk.timer());
     let fresh = leader.election.as_ref().and_then(|e| e.won).is_some_and(|won| now - won < timer);
-    let heard = |id: &Uuid| *id == leader.id() || leader.heard.get(id).is_some_and(|at| now - *at < timer);
-    if !fresh && config.keys().filter(|id| heard(id)).count() <= config.len() / 2 {
+    let last_contact = |id: &Uuid| *id == leader.id() || leader.last_contact.get(id).is_some_and(|at| now - *at < timer);
+    if !fresh && config.keys().filter(|id| last_contact(id)).count() <= config.len() / 2 {
         // A leader that has not heard from most of the members stands again, and drops what it was about to change.
         stand(pod, leader, servers, net, "timeout");
         leader.retrying = leader.leading().is_none();
@@ -148,7 +148,7 @@ fn lead(pod: &str, leader: &mut Server, servers: &mut Servers, net: &mut Net<'_>
 }
 
 /// Takes as agreed on what most of the members have.
-fn agree(leader: &mut Server) {
+fn agree(leader: &mut ModelServer) {
     let (config, own) = (leader.disk.config(), leader.disk.log.len());
     let Some(leading) = leader.leading() else { return };
     let mut has: Vec<usize> =
@@ -162,7 +162,7 @@ fn agree(leader: &mut Server) {
 }
 
 /// Takes the next step of a change of the members: one at a time, each agreed on before the next.
-fn reconfigure(leader: &mut Server, servers: &mut Servers, net: &Net<'_>, pod: &str) -> Vec<Uuid> {
+fn reconfigure(leader: &mut ModelServer, servers: &mut Servers, net: &Net<'_>, pod: &str) -> Vec<Uuid> {
     let now = net.now;
     let changing = leader.is_changing();
     let (own, length) = (leader.id(), leader.disk.log.len());
@@ -184,14 +184,14 @@ fn reconfigure(leader: &mut Server, servers: &mut Servers, net: &Net<'_>, pod: &
         gone.push(id);
         leaves = id == own;
         // One that stands still finds the news when it goes on.
-        let told = |at: &String| ![pod, at].iter().any(|end| net.cut.contains(*end));
-        for (_, server) in servers.iter_mut().filter(|(at, server)| server.id() == id && told(at)) {
+        let reported = |at: &String| ![pod, at].iter().any(|end| net.cut.contains(*end));
+        for (_, server) in servers.iter_mut().filter(|(at, server)| server.id() == id && reported(at)) {
             server.disk.left = true;
         }
     }
     if leaves {
         leader.disk.left = true;
-        leader.part = Part::Follower;
+        leader.part = ServerRole::Follower;
         return gone;
     }
     let caught_up = leading.adding.iter().find(|(_, adding)| adding.caught_up).map(|(id, _)| *id);
@@ -206,11 +206,11 @@ fn reconfigure(leader: &mut Server, servers: &mut Servers, net: &Net<'_>, pod: &
     gone
 }
 
-fn ask_in(pod: &str, server: &mut Server, servers: &mut Servers, net: &mut Net<'_>) {
+fn request_join(pod: &str, server: &mut ModelServer, servers: &mut Servers, net: &mut Net<'_>) {
     if server.due > net.now {
         return;
     }
-    server.due = net.now + ASKS_EVERY;
+    server.due = net.now + REQUEST_INTERVAL;
     let asked = servers
         .iter()
         .find(|(at, other)| net.reach(pod, at) && server.disk.remotes.contains(&other.disk.address) && !other.disk.left);
@@ -232,15 +232,15 @@ fn ask_in(pod: &str, server: &mut Server, servers: &mut Servers, net: &mut Net<'
     }
     let address = server.disk.address.clone();
     if let Some(leading) = leader.leading_mut() {
-        leading.adding.entry(id).or_insert(Adding { address, since: now, caught_up: false });
+        leading.adding.entry(id).or_insert(JoiningServer { address, since: now, caught_up: false });
     }
 }
 
-fn ask_out(pod: &str, server: &mut Server, servers: &mut Servers, net: &mut Net<'_>) {
+fn request_leave(pod: &str, server: &mut ModelServer, servers: &mut Servers, net: &mut Net<'_>) {
     if server.due > net.now {
         return;
     }
-    server.due = net.now + ASKS_EVERY;
+    server.due = net.now + REQUEST_INTERVAL;
     let (id, cluster) = (server.id(), server.disk.cluster);
     let found = servers.iter_mut().find(|(at, s)| net.reach(pod, at) && s.leading().is_some() && s.disk.cluster == cluster);
     let Some((_, leader)) = found else { return };
@@ -252,7 +252,7 @@ fn ask_out(pod: &str, server: &mut Server, servers: &mut Servers, net: &mut Net<
 }
 
 /// Begins to take out the next marked member, unless another change is not agreed on yet.
-pub(super) fn begin_removal(leader: &mut Server) {
+pub(super) fn begin_removal(leader: &mut ModelServer) {
     let (changing, mut config) = (leader.is_changing(), leader.disk.config());
     let Some(leading) = leader.leading_mut() else { return };
     if changing || leading.removing.is_some() || !leading.committing.is_empty() {
@@ -265,7 +265,7 @@ pub(super) fn begin_removal(leader: &mut Server) {
 }
 
 /// Marks a member to be taken out.
-pub(super) fn mark(leader: &mut Server, id: Uuid) {
+pub(super) fn mark(leader: &mut ModelServer, id: Uuid) {
     if let Some(leading) = leader.leading_mut() {
         leading.marked.insert(id);
     }
@@ -288,14 +288,14 @@ pub(super) fn exchange(servers: &mut Servers, pod: &str, id: Uuid) {
 }
 
 /// Stands for election.
-pub(super) fn stand(pod: &str, server: &mut Server, servers: &mut Servers, net: &mut Net<'_>, reason: &'static str) {
-    server.retrying = server.part == Part::Candidate;
+pub(super) fn stand(pod: &str, server: &mut ModelServer, servers: &mut Servers, net: &mut Net<'_>, reason: &'static str) {
+    server.retrying = server.part == ServerRole::Candidate;
     server.enter_term(server.disk.term + 1);
     let id = server.id();
     server.disk.vote = Some(id);
-    server.part = Part::Candidate;
-    server.election = Some(Election { started: net.now, won: None, reason });
-    server.due = net.patience(server);
+    server.part = ServerRole::Candidate;
+    server.election = Some(Candidacy { started: net.now, won: None, reason });
+    server.due = net.election_deadline(server);
     let config = server.disk.config();
     let handed_over = reason == "leadership_transfer";
     let mut votes = usize::from(config.contains_key(&id));
@@ -305,14 +305,14 @@ pub(super) fn stand(pod: &str, server: &mut Server, servers: &mut Servers, net: 
         if !known || !net.reach(pod, at) || (voter.has_leader(net.now) && !handed_over) {
             continue;
         }
-        server.heard.insert(voter.id(), net.now);
-        voter.heard.insert(id, net.now);
+        server.last_contact.insert(voter.id(), net.now);
+        voter.last_contact.insert(id, net.now);
         if server.disk.term > voter.disk.term {
             voter.enter_term(server.disk.term);
         }
         if voter.grants(&server.disk) {
             voter.disk.vote = Some(id);
-            voter.due = net.patience(voter);
+            voter.due = net.election_deadline(voter);
             votes += 1;
         }
     }
@@ -321,8 +321,8 @@ pub(super) fn stand(pod: &str, server: &mut Server, servers: &mut Servers, net: 
     }
 }
 
-fn win(server: &mut Server, now: DateTime<Utc>) {
-    server.part = Part::Leader(Leading::default());
+fn win(server: &mut ModelServer, now: DateTime<Utc>) {
+    server.part = ServerRole::Leader(LeaderState::default());
     server.leader = Some(server.id());
     server.retrying = false;
     if let Some(election) = &mut server.election {
@@ -332,11 +332,11 @@ fn win(server: &mut Server, now: DateTime<Utc>) {
 }
 
 /// Lets a server leave: it hands its lead over first, and asks the leader to be taken out.
-pub(super) fn leave(pod: &str, server: &mut Server, servers: &mut Servers, net: &mut Net<'_>) {
+pub(super) fn leave(pod: &str, server: &mut ModelServer, servers: &mut Servers, net: &mut Net<'_>) {
     server.leaving = true;
     server.due = net.now;
     let led = server.leading().is_some();
-    server.part = Part::Follower;
+    server.part = ServerRole::Follower;
     server.leader = None;
     let config = server.disk.config();
     let heir = servers.iter().filter(|(at, s)| net.reach(pod, at) && config.contains_key(&s.id()) && !s.disk.left);

@@ -4,15 +4,15 @@ use std::net::Ipv4Addr;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::World;
+use super::RaftModel;
 use super::files;
 use super::raft::{stand, step};
-use super::server::{Data, Disk, Entry, Server};
+use super::server::{Data, Disk, ModelServer, RaftEntry};
 use super::status::membership;
-use crate::kube_ovn::{Database, Health, Member};
+use crate::kube_ovn::{Health, Member, OvnDb};
 
 /// How long a script looks for a leader before it starts the servers.
-const LOOKS_FOR: TimeDelta = TimeDelta::seconds(2);
+const LEADER_SEARCH: TimeDelta = TimeDelta::seconds(2);
 /// A file that was not taken in for so long is deleted by the next start.
 const JOINS_WITHIN: TimeDelta = TimeDelta::seconds(120);
 /// How long a container runs on after one of its servers ended.
@@ -28,42 +28,42 @@ const FOUNDED_TERM: u64 = 3;
 /// The start script of a pod.
 pub(super) struct Script {
     pub(super) member: Member,
-    pub(super) state: State,
+    pub(super) state: ScriptPhase,
 }
 
 /// How far a start script is.
-pub(super) enum State {
+pub(super) enum ScriptPhase {
     /// It looks for a leader.
     Looking { until: DateTime<Utc> },
     /// The servers run.
-    Runs(Watch),
+    Runs(ScriptMonitor),
     /// It has ended, with what it said.
     Ended(String),
 }
 
 /// What is seen of servers that run.
 #[derive(Default)]
-pub(super) struct Watch {
+pub(super) struct ScriptMonitor {
     /// Since when one of them does not run.
     dead: Option<DateTime<Utc>>,
     /// Since when they are not as they should be.
     unready: Option<DateTime<Utc>>,
     /// The most servers that both lists had.
-    most: usize,
+    max: usize,
 }
 
-impl World {
+impl RaftModel {
     /// Starts a pod's script, unless it runs.
     pub(super) fn start(&mut self, member: Member) {
         let pod = member.pod.clone();
-        if self.pods.get(&pod).is_some_and(|script| !matches!(script.state, State::Ended(_))) {
+        if self.pods.get(&pod).is_some_and(|script| !matches!(script.state, ScriptPhase::Ended(_))) {
             return;
         }
         let state = if member.node_ips.contains(&member.address) {
-            State::Looking { until: self.now + LOOKS_FOR }
+            ScriptPhase::Looking { until: self.now + LEADER_SEARCH }
         } else {
             let listed: Vec<String> = member.node_ips.iter().map(ToString::to_string).collect();
-            State::Ended(format!("ERROR! host ip {} not in env NODE_IPS {}", member.address, listed.join(",")))
+            ScriptPhase::Ended(format!("ERROR! host ip {} not in env NODE_IPS {}", member.address, listed.join(",")))
         };
         self.pods.insert(pod, Script { member, state });
     }
@@ -71,7 +71,7 @@ impl World {
     /// Ends a pod's servers and forgets it.
     pub(super) fn stop(&mut self, pod: &str) {
         self.pods.remove(pod);
-        for database in Database::BOTH {
+        for database in OvnDb::BOTH {
             self.servers_of(database).remove(pod);
         }
         self.suspended.remove(pod);
@@ -82,7 +82,7 @@ impl World {
 
     /// Lets these members have been one cluster for a while.
     pub(super) fn found(&mut self, members: &[Member], ghost: Option<Ipv4Addr>) {
-        for database in Database::BOTH {
+        for database in OvnDb::BOTH {
             let addresses = members.iter().map(|member| member.address).chain(ghost);
             let ids: Vec<(uuid::Uuid, String)> =
                 addresses.map(|address| (self.rng.uuid(), database.raft_address(address))).collect();
@@ -90,8 +90,8 @@ impl World {
             for (member, (id, address)) in members.iter().zip(&ids) {
                 let mut disk = Disk::founded(*id, cluster, address, self.now);
                 disk.term = FOUNDED_TERM;
-                disk.log = vec![Entry { term: FOUNDED_TERM, data: Data::Members(ids.iter().cloned().collect()) }];
-                let server = Server::opened(disk, self.now, self.now + LOOKS_FOR);
+                disk.log = vec![RaftEntry { term: FOUNDED_TERM, data: Data::Members(ids.iter().cloned().collect()) }];
+                let server = ModelServer::opened(disk, self.now, self.now + LEADER_SEARCH);
                 self.servers_of(database).insert(member.pod.clone(), server);
             }
             if let Some(first) = members.first() {
@@ -110,7 +110,10 @@ impl World {
             if let Err(error) = std::fs::create_dir_all(&member.directory) {
                 tracing::warn!(%error, "a modelled server has no disk");
             }
-            self.pods.insert(member.pod.clone(), Script { member: member.clone(), state: State::Runs(Watch::default()) });
+            self.pods.insert(
+                member.pod.clone(),
+                Script { member: member.clone(), state: ScriptPhase::Runs(ScriptMonitor::default()) },
+            );
         }
         self.save();
     }
@@ -120,7 +123,7 @@ impl World {
         if let Err(error) = std::fs::create_dir_all(directory) {
             tracing::warn!(%error, "failed to write stale files");
         }
-        for database in Database::BOTH {
+        for database in OvnDb::BOTH {
             let (id, cluster) = (self.rng.uuid(), self.rng.uuid());
             let mut disk = Disk::founded(id, cluster, &database.raft_address(address), self.now);
             disk.left = true;
@@ -130,7 +133,7 @@ impl World {
 
     /// Whether no script is about to do something.
     pub(super) fn scripts_rest(&self) -> bool {
-        self.pods.values().all(|script| !matches!(script.state, State::Looking { .. }))
+        self.pods.values().all(|script| !matches!(script.state, ScriptPhase::Looking { .. }))
     }
 
     /// Lets the scripts do what is due.
@@ -138,14 +141,14 @@ impl World {
         let due: Vec<Member> = self
             .pods
             .values()
-            .filter(|script| matches!(script.state, State::Looking { until } if until <= self.now))
+            .filter(|script| matches!(script.state, ScriptPhase::Looking { until } if until <= self.now))
             .map(|script| script.member.clone())
             .filter(|member| !self.suspended.contains(&member.pod))
             .collect();
         for member in due {
             let state = match self.open_both(&member) {
-                Ok(()) => State::Runs(Watch::default()),
-                Err(said) => self.end(&member.pod, said),
+                Ok(()) => ScriptPhase::Runs(ScriptMonitor::default()),
+                Err(reported) => self.end(&member.pod, reported),
             };
             if let Some(script) = self.pods.get_mut(&member.pod) {
                 script.state = state;
@@ -160,12 +163,12 @@ impl World {
     fn watch(&mut self, pod: &str) {
         let now = self.now;
         let trouble = match self.health(pod) {
-            Health::Unready(said) => Some(said),
+            Health::Unready(reported) => Some(reported),
             Health::Ready | Health::Starting | Health::Ended(_) => None,
         };
-        let lists = Database::BOTH.map(|database| self.members_listed(pod, database));
-        let dead = Database::BOTH.into_iter().any(|database| !self.servers_of(database).contains_key(pod));
-        let Some(Script { member, state: State::Runs(watch) }) = self.pods.get_mut(pod) else { return };
+        let lists = OvnDb::BOTH.map(|database| self.members_listed(pod, database));
+        let dead = OvnDb::BOTH.into_iter().any(|database| !self.servers_of(database).contains_key(pod));
+        let Some(Script { member, state: ScriptPhase::Runs(watch) }) = self.pods.get_mut(pod) else { return };
         watch.dead = dead.then(|| watch.dead.unwrap_or(now));
         watch.unready = trouble.is_some().then(|| watch.unready.unwrap_or(now));
         let [Some(north), Some(south)] = lists.map(|list| list.filter(|count| *count > 0)) else {
@@ -177,11 +180,11 @@ impl World {
             return;
         };
         let (fewest, wanted) = (north.min(south), member.node_ips.len());
-        watch.most = watch.most.max(fewest);
-        if DELETE_FILES.contains(&member.version.as_str()) && watch.most >= wanted && fewest < wanted {
+        watch.max = watch.max.max(fewest);
+        if DELETE_FILES.contains(&member.version.as_str()) && watch.max >= wanted && fewest < wanted {
             let directory = member.directory.clone();
             let state = self.end(pod, format!("{fewest} servers for {wanted} addresses in NODE_IPS: the databases were deleted"));
-            for database in Database::BOTH {
+            for database in OvnDb::BOTH {
                 files::remove(&directory.join(database.file()));
             }
             self.set(pod, state);
@@ -191,23 +194,23 @@ impl World {
         }
     }
 
-    fn set(&mut self, pod: &str, state: State) {
+    fn set(&mut self, pod: &str, state: ScriptPhase) {
         if let Some(script) = self.pods.get_mut(pod) {
             script.state = state;
         }
     }
 
     /// How many members a server lists that is one itself.
-    fn members_listed(&self, pod: &str, database: Database) -> Option<usize> {
+    fn members_listed(&self, pod: &str, database: OvnDb) -> Option<usize> {
         let server = self.servers.get(&database)?.get(pod)?;
         (!server.disk.left && !server.is_joining()).then(|| server.disk.config().len())
     }
 
-    fn end(&mut self, pod: &str, said: String) -> State {
-        for database in Database::BOTH {
+    fn end(&mut self, pod: &str, reported: String) -> ScriptPhase {
+        for database in OvnDb::BOTH {
             self.servers_of(database).remove(pod);
         }
-        State::Ended(said)
+        ScriptPhase::Ended(reported)
     }
 
     /// Starts both servers, each with its file if it has one; the northbound leader alone tells whether there is a cluster to join.
@@ -215,18 +218,18 @@ impl World {
         if let Err(error) = std::fs::create_dir_all(&member.directory) {
             return Err(format!("mkdir: cannot create directory '/etc/ovn': {error}"));
         }
-        let northbound = self.leader_for(member, Database::Northbound);
-        let southbound = northbound.and_then(|_| self.leader_for(member, Database::Southbound));
+        let northbound = self.leader_for(member, OvnDb::Northbound);
+        let southbound = northbound.and_then(|_| self.leader_for(member, OvnDb::Southbound));
         let first = member.node_ips.first().copied().unwrap_or(member.address);
         let founds = northbound.is_none() && first == member.address;
-        for (database, leader) in Database::BOTH.into_iter().zip([northbound, southbound]) {
+        for (database, leader) in OvnDb::BOTH.into_iter().zip([northbound, southbound]) {
             self.open(member, database, (!founds).then(|| leader.unwrap_or(first)))?;
         }
         Ok(())
     }
 
     /// The address of `NODE_IPS` at which a leader answers.
-    fn leader_for(&mut self, member: &Member, database: Database) -> Option<Ipv4Addr> {
+    fn leader_for(&mut self, member: &Member, database: OvnDb) -> Option<Ipv4Addr> {
         self.on(database, |servers, net| {
             let leads = |ip: &Ipv4Addr| {
                 let address = database.raft_address(*ip);
@@ -237,7 +240,7 @@ impl World {
     }
 
     /// Starts one server: with its file, else joined to the server at an address, else as a cluster of its own.
-    fn open(&mut self, member: &Member, database: Database, join: Option<Ipv4Addr>) -> Result<(), String> {
+    fn open(&mut self, member: &Member, database: OvnDb, join: Option<Ipv4Addr>) -> Result<(), String> {
         let path = member.directory.join(database.file());
         let now = self.now;
         let hopeless = |disk: &Disk| !disk.remotes.is_empty() && now - disk.since >= JOINS_WITHIN;
@@ -253,10 +256,10 @@ impl World {
             let path = path.display();
             return Err(format!("ovsdb-server: ovsdb error: {path}: server has left the cluster and cannot be added back"));
         }
-        let server = Server::opened(disk, now, now);
+        let server = ModelServer::opened(disk, now, now);
         let server = self.on(database, |_, net| {
-            let due = if server.is_joining() { net.now } else { net.patience(&server) };
-            Server { due, ..server }
+            let due = if server.is_joining() { net.now } else { net.election_deadline(&server) };
+            ModelServer { due, ..server }
         });
         files::save(&path, database, &server.disk);
         self.saved.insert((member.pod.clone(), database), server.disk.clone());
@@ -268,23 +271,23 @@ impl World {
     pub(super) fn health(&self, pod: &str) -> Health {
         let Some(script) = self.pods.get(pod) else { return Health::Ended("never started".to_owned()) };
         match &script.state {
-            State::Looking { .. } => return Health::Starting,
-            State::Ended(said) => return Health::Ended(said.clone()),
-            State::Runs(_) => {}
+            ScriptPhase::Looking { .. } => return Health::Starting,
+            ScriptPhase::Ended(reported) => return Health::Ended(reported.clone()),
+            ScriptPhase::Runs(_) => {}
         }
         if self.suspended.contains(pod) {
             return Health::Unready("the health check hangs".to_owned());
         }
-        let ill = Database::BOTH.into_iter().find_map(|database| {
+        let ill = OvnDb::BOTH.into_iter().find_map(|database| {
             let server = self.servers.get(&database).and_then(|servers| servers.get(pod));
-            let says = match server {
+            let reports = match server {
                 None => "is not running",
                 Some(server) if server.disk.left => "unknown cluster",
                 Some(server) if server.is_joining() || server.retrying => membership(server),
                 Some(server) if !server.has_leader(self.now) => "has no leader",
                 Some(_) => return None,
             };
-            Some(format!("{}: {says}", database.schema()))
+            Some(format!("{}: {reports}", database.schema()))
         });
         ill.map_or(Health::Ready, Health::Unready)
     }

@@ -11,7 +11,7 @@ pub(super) type Config = BTreeMap<Uuid, String>;
 
 /// An entry of the log.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) struct Entry {
+pub(super) struct RaftEntry {
     pub(super) term: u64,
     pub(super) data: Data,
 }
@@ -43,7 +43,7 @@ pub(super) struct Disk {
     pub(super) term: u64,
     pub(super) vote: Option<Uuid>,
     /// The first entry stands for all that came before the log.
-    pub(super) log: Vec<Entry>,
+    pub(super) log: Vec<RaftEntry>,
     /// Whether it was taken out, and knows.
     pub(super) left: bool,
     /// Since when it has a file.
@@ -52,19 +52,19 @@ pub(super) struct Disk {
 
 /// A server's part.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Part {
+pub(super) enum ServerRole {
     Follower,
     Candidate,
-    Leader(Leading),
+    Leader(LeaderState),
 }
 
 /// What only a leader knows.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct Leading {
+pub(super) struct LeaderState {
     /// The last entry that each other server has.
     pub(super) matched: BTreeMap<Uuid, usize>,
     /// Servers that ask to be taken in.
-    pub(super) adding: BTreeMap<Uuid, Adding>,
+    pub(super) adding: BTreeMap<Uuid, JoiningServer>,
     /// Members whose being taken in is not agreed on yet.
     pub(super) committing: BTreeSet<Uuid>,
     /// Members that shall go once another change is agreed on.
@@ -75,7 +75,7 @@ pub(super) struct Leading {
 
 /// A server that asks to be taken in.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Adding {
+pub(super) struct JoiningServer {
     pub(super) address: String,
     pub(super) since: DateTime<Utc>,
     pub(super) caught_up: bool,
@@ -83,7 +83,7 @@ pub(super) struct Adding {
 
 /// An election that a server stood in.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Election {
+pub(super) struct Candidacy {
     pub(super) started: DateTime<Utc>,
     pub(super) won: Option<DateTime<Utc>>,
     pub(super) reason: &'static str,
@@ -91,11 +91,11 @@ pub(super) struct Election {
 
 /// A running server.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Server {
+pub(super) struct ModelServer {
     pub(super) disk: Disk,
     /// How many entries are known to be agreed on.
     pub(super) commit: usize,
-    pub(super) part: Part,
+    pub(super) part: ServerRole,
     pub(super) leader: Option<Uuid>,
     /// Whether it asks to be taken out.
     pub(super) leaving: bool,
@@ -104,8 +104,8 @@ pub(super) struct Server {
     /// When it asks again, or stands for election.
     pub(super) due: DateTime<Utc>,
     pub(super) started: DateTime<Utc>,
-    pub(super) heard: BTreeMap<Uuid, DateTime<Utc>>,
-    pub(super) election: Option<Election>,
+    pub(super) last_contact: BTreeMap<Uuid, DateTime<Utc>>,
+    pub(super) election: Option<Candidacy>,
     pub(super) lost_connections: u64,
     /// Servers that it is connected with.
     pub(super) connected: BTreeSet<Uuid>,
@@ -125,7 +125,7 @@ impl Disk {
             remotes: vec![],
             term: 0,
             vote: None,
-            log: vec![Entry { term: 0, data: Data::Members(members) }],
+            log: vec![RaftEntry { term: 0, data: Data::Members(members) }],
             left: false,
             since: now,
         }
@@ -186,20 +186,20 @@ impl Disk {
     }
 }
 
-impl Server {
+impl ModelServer {
     /// A process that has just opened its file.
     pub(super) fn opened(disk: Disk, now: DateTime<Utc>, due: DateTime<Utc>) -> Self {
         let commit = disk.log.len().min(1);
         Self {
             disk,
             commit,
-            part: Part::Follower,
+            part: ServerRole::Follower,
             leader: None,
             leaving: false,
             retrying: false,
             due,
             started: now,
-            heard: BTreeMap::new(),
+            last_contact: BTreeMap::new(),
             election: None,
             lost_connections: 0,
             connected: BTreeSet::new(),
@@ -215,23 +215,23 @@ impl Server {
         !self.disk.remotes.is_empty()
     }
 
-    pub(super) fn leading(&self) -> Option<&Leading> {
+    pub(super) fn leading(&self) -> Option<&LeaderState> {
         match &self.part {
-            Part::Leader(leading) => Some(leading),
-            Part::Follower | Part::Candidate => None,
+            ServerRole::Leader(leading) => Some(leading),
+            ServerRole::Follower | ServerRole::Candidate => None,
         }
     }
 
-    pub(super) fn leading_mut(&mut self) -> Option<&mut Leading> {
+    pub(super) fn leading_mut(&mut self) -> Option<&mut LeaderState> {
         match &mut self.part {
-            Part::Leader(leading) => Some(leading),
-            Part::Follower | Part::Candidate => None,
+            ServerRole::Leader(leading) => Some(leading),
+            ServerRole::Follower | ServerRole::Candidate => None,
         }
     }
 
     /// Whether it has heard from its leader, or leads, within an election timer.
     pub(super) fn has_leader(&self, now: DateTime<Utc>) -> bool {
-        let recent = |leader: &Uuid| self.heard.get(leader).is_some_and(|at| now - *at < self.disk.timer());
+        let recent = |leader: &Uuid| self.last_contact.get(leader).is_some_and(|at| now - *at < self.disk.timer());
         self.leading().is_some() || self.leader.as_ref().is_some_and(recent)
     }
 
@@ -240,7 +240,7 @@ impl Server {
         self.disk.term = term;
         self.disk.vote = None;
         self.leader = None;
-        self.part = Part::Follower;
+        self.part = ServerRole::Follower;
     }
 
     /// Follows a leader, and takes over its log.
@@ -248,10 +248,10 @@ impl Server {
         if self.disk.term != leader.disk.term {
             self.enter_term(leader.disk.term);
         }
-        self.part = Part::Follower;
+        self.part = ServerRole::Follower;
         self.leader = Some(leader.id());
         self.retrying = false;
-        self.heard.insert(leader.id(), now);
+        self.last_contact.insert(leader.id(), now);
         let same = self.disk.log.iter().zip(&leader.disk.log).take_while(|(ours, theirs)| ours == theirs).count();
         if same < leader.disk.log.len() || same < self.disk.log.len() {
             self.disk.log.truncate(same);
@@ -262,7 +262,7 @@ impl Server {
 
     /// Adds an entry as its leader.
     pub(super) fn append(&mut self, data: Data) {
-        self.disk.log.push(Entry { term: self.disk.term, data });
+        self.disk.log.push(RaftEntry { term: self.disk.term, data });
     }
 
     /// Whether it would vote for a candidate with these files.

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use chrono::{DateTime, TimeDelta, Utc};
 use uuid::Uuid;
 
-use super::server::{Part, Server};
-use crate::kube_ovn::Database;
+use super::server::{ModelServer, ServerRole};
+use crate::kube_ovn::OvnDb;
 
 /// The first digits of an id.
 pub(super) fn short(id: Uuid) -> String {
@@ -14,14 +14,14 @@ pub(super) fn short(id: Uuid) -> String {
 }
 
 /// What a server says of itself and of the others.
-pub(super) fn status(server: &Server, database: Database, now: DateTime<Utc>) -> String {
+pub(super) fn status(server: &ModelServer, database: OvnDb, now: DateTime<Utc>) -> String {
     let mut text = String::new();
     // Writing to a string can't fail.
     let _ = write(&mut text, server, database, now);
     text
 }
 
-fn write(out: &mut String, server: &Server, database: Database, now: DateTime<Utc>) -> std::fmt::Result {
+fn write(out: &mut String, server: &ModelServer, database: OvnDb, now: DateTime<Utc>) -> std::fmt::Result {
     let disk = &server.disk;
     let own = short(disk.id);
     writeln!(out, "{own}\nName: {}", database.schema())?;
@@ -35,9 +35,9 @@ fn write(out: &mut String, server: &Server, database: Database, now: DateTime<Ut
     }
     changes(out, server)?;
     let role = match server.part {
-        Part::Leader(_) => "leader",
-        Part::Candidate => "candidate",
-        Part::Follower => "follower",
+        ServerRole::Leader(_) => "leader",
+        ServerRole::Candidate => "candidate",
+        ServerRole::Follower => "follower",
     };
     writeln!(
         out,
@@ -61,7 +61,7 @@ fn write(out: &mut String, server: &Server, database: Database, now: DateTime<Ut
 }
 
 /// As `Status:` calls it.
-pub(super) fn membership(server: &Server) -> &'static str {
+pub(super) fn membership(server: &ModelServer) -> &'static str {
     if server.is_joining() {
         "joining cluster"
     } else if server.leaving {
@@ -73,7 +73,7 @@ pub(super) fn membership(server: &Server) -> &'static str {
     }
 }
 
-fn who(server: &Server, id: Option<Uuid>) -> String {
+fn who(server: &ModelServer, id: Option<Uuid>) -> String {
     match id {
         None => "unknown".to_owned(),
         Some(id) if id == server.id() => "self".to_owned(),
@@ -85,7 +85,7 @@ fn millis(span: TimeDelta) -> i64 {
     span.num_milliseconds().max(0)
 }
 
-fn changes(out: &mut String, server: &Server) -> std::fmt::Result {
+fn changes(out: &mut String, server: &ModelServer) -> std::fmt::Result {
     let Some(leading) = server.leading() else { return Ok(()) };
     for (id, adding) in &leading.adding {
         let phase = if adding.caught_up { "caught up" } else { "catchup" };
@@ -97,7 +97,7 @@ fn changes(out: &mut String, server: &Server) -> std::fmt::Result {
     Ok(())
 }
 
-fn connections(server: &Server) -> String {
+fn connections(server: &ModelServer) -> String {
     let mut text = String::new();
     for id in &server.connected {
         let id = short(*id);
@@ -110,7 +110,7 @@ fn connections(server: &Server) -> String {
     text
 }
 
-fn members(out: &mut String, server: &Server, now: DateTime<Utc>) -> std::fmt::Result {
+fn members(out: &mut String, server: &ModelServer, now: DateTime<Utc>) -> std::fmt::Result {
     let leading = server.leading();
     let end = server.disk.log.len() + 1;
     for (id, address) in server.disk.config() {
@@ -124,7 +124,7 @@ fn members(out: &mut String, server: &Server, now: DateTime<Utc>) -> std::fmt::R
         } else if leading.is_some_and(|leading| leading.committing.contains(&id)) {
             out.push_str(" (adding: committing)");
         }
-        if own && server.part == Part::Candidate {
+        if own && server.part == ServerRole::Candidate {
             write!(out, " (voted for {})", short(id))?;
         }
         if let Some(leading) = leading {
@@ -136,8 +136,8 @@ fn members(out: &mut String, server: &Server, now: DateTime<Utc>) -> std::fmt::R
             };
             write!(out, " next_index={next} match_index={matched}")?;
         }
-        if let Some(heard) = server.heard.get(&id).filter(|_| !own) {
-            write!(out, " last msg {} ms ago", millis(now - *heard))?;
+        if let Some(last_contact) = server.last_contact.get(&id).filter(|_| !own) {
+            write!(out, " last msg {} ms ago", millis(now - *last_contact))?;
         }
         out.push('\n');
     }

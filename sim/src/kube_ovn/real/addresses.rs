@@ -14,7 +14,7 @@ const CLAIM: (u8, u16) = (254, 6640);
 const PORTS: std::ops::RangeInclusive<u16> = 6641..=6644;
 
 /// So many ranges are tried; a machine with as many clusters has other troubles.
-const MOST_TRIES: u32 = 200;
+const MAX_TRIES: u32 = 200;
 
 /// A range of 254 loopback addresses, `127.a.b.1` and on, that no other process of this machine uses.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ impl Addresses {
     pub fn claim() -> io::Result<Self> {
         static CLAIMED: AtomicU32 = AtomicU32::new(0);
         let mut last = None;
-        for _ in 0..MOST_TRIES {
+        for _ in 0..MAX_TRIES {
             // Processes begin far apart from each other; odd steps come by every range.
             let number = std::process::id().wrapping_mul(29).wrapping_add(CLAIMED.fetch_add(1, Ordering::Relaxed) * 7);
             let network = (16 + octet(number >> 8) % 200, octet(number));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Place, tools};
+use super::{ContainerEnv, tools};
 use crate::containers::Output;
 
 /// What can be run.
@@ -12,7 +12,7 @@ const PROGRAMS: [&str; 6] = ["ovn-appctl", "ovs-appctl", "ovsdb-client", "ovsdb-
 const KILLED: i32 = 137;
 
 /// Runs a command to its end, or kills it when the limit is reached; `None` if it is none of [`PROGRAMS`].
-pub(super) fn run(place: &Place, words: &[String], limit: Duration) -> Option<Output> {
+pub(super) fn run(place: &ContainerEnv, words: &[String], limit: Duration) -> Option<Output> {
     let (program, arguments) = words.split_first()?;
     if !PROGRAMS.contains(&program.as_str()) {
         return None;
@@ -32,7 +32,7 @@ pub(super) fn run(place: &Place, words: &[String], limit: Duration) -> Option<Ou
     })
 }
 
-impl Place {
+impl ContainerEnv {
     /// The pod's paths with what they stand for on this machine.
     fn names(&self) -> [(&'static str, String); 2] {
         [("/var/run/ovn/", &self.run), ("/etc/ovn/", &self.data)].map(|(seen, real)| (seen, format!("{}/", real.display())))
@@ -46,8 +46,8 @@ impl Place {
             .map_or_else(|| word.to_owned(), |(seen, real)| word.replace(seen, &real))
     }
 
-    fn as_seen(&self, said: &[u8]) -> Vec<u8> {
-        let said = String::from_utf8_lossy(said).into_owned();
-        self.names().into_iter().fold(said, |said, (seen, real)| said.replace(&real, seen)).into_bytes()
+    fn as_seen(&self, reported: &[u8]) -> Vec<u8> {
+        let reported = String::from_utf8_lossy(reported).into_owned();
+        self.names().into_iter().fold(reported, |reported, (seen, real)| reported.replace(&real, seen)).into_bytes()
     }
 }

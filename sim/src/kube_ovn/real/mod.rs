@@ -4,9 +4,9 @@
 //! do, and ends them. The time that passes here is that of the machine, whatever the cluster's clock shows.
 
 mod addresses;
-mod answers;
 mod exec;
 mod pod;
+mod rpc;
 mod script;
 mod server;
 mod tools;
@@ -26,8 +26,8 @@ use tempfile::TempDir;
 pub use addresses::Addresses;
 pub use tools::missing;
 
-use self::pod::{Ask, Pod};
-use super::backend::{Backend, Database, Health, Member};
+use self::pod::{PodCommand, RealPod};
+use super::backend::{Backend, Health, Member, OvnDb};
 use crate::containers::Output;
 
 /// The path of a socket is at most 107 bytes long, and `/99999/ovnnb_db.sock` comes after the directory.
@@ -35,7 +35,7 @@ const LONGEST_ROOT: usize = 80;
 
 /// How the servers are run.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub struct RealSettings {
     /// After how long without a leader a cluster that is founded here begins an election; Kube-OVN has 5 s.
     pub election_timer: Duration,
     /// How long the start script waits for an answer when it asks others for a leader; Kube-OVN's waits 10 s.
@@ -50,7 +50,7 @@ pub struct Settings {
     pub command_limit: Duration,
 }
 
-impl Default for Settings {
+impl Default for RealSettings {
     fn default() -> Self {
         Self {
             election_timer: Duration::from_secs(1),
@@ -66,10 +66,10 @@ impl Default for Settings {
 /// Runs the pods of ovn-central as real processes; dropping it ends all of them.
 #[derive(Debug)]
 pub struct RealRaft {
-    settings: Settings,
+    settings: RealSettings,
     addresses: Addresses,
     /// Declared before the directory: the threads end before their files go.
-    pods: Mutex<BTreeMap<String, Pod>>,
+    pods: Mutex<BTreeMap<String, RealPod>>,
     root: TempDir,
     started: AtomicUsize,
 }
@@ -79,7 +79,7 @@ impl RealRaft {
     ///
     /// # Errors
     /// If a program is missing, with the words of [`missing`], or if there is no free range of addresses or no place for files.
-    pub fn new(settings: Settings) -> io::Result<Self> {
+    pub fn new(settings: RealSettings) -> io::Result<Self> {
         if let Some(words) = missing() {
             return Err(io::Error::new(io::ErrorKind::NotFound, words));
         }
@@ -97,11 +97,11 @@ impl RealRaft {
         self.root.path()
     }
 
-    fn pods(&self) -> MutexGuard<'_, BTreeMap<String, Pod>> {
+    fn pods(&self) -> MutexGuard<'_, BTreeMap<String, RealPod>> {
         self.pods.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn ask(&self, pod: &str, ask: Ask) {
+    fn ask(&self, pod: &str, ask: PodCommand) {
         if let Some(pod) = self.pods().get(pod) {
             pod.ask(ask);
         }
@@ -118,32 +118,32 @@ fn short_directory() -> io::Result<TempDir> {
 impl Backend for RealRaft {
     fn start(&self, member: Member) {
         let mut pods = self.pods();
-        if pods.get(&member.pod).is_some_and(Pod::runs) {
+        if pods.get(&member.pod).is_some_and(RealPod::runs) {
             return;
         }
         let number = self.started.fetch_add(1, Ordering::Relaxed);
         let name = member.pod.clone();
-        pods.insert(name, Pod::start(member, self.root.path().join(number.to_string()), self.settings.clone()));
+        pods.insert(name, RealPod::start(member, self.root.path().join(number.to_string()), self.settings.clone()));
     }
 
     fn stop(&self, pod: &str) {
-        self.ask(pod, Ask::Stop);
+        self.ask(pod, PodCommand::Stop);
     }
 
     fn health(&self, pod: &str) -> Health {
-        self.pods().get(pod).map_or_else(|| Health::Ended("it was never started".to_owned()), Pod::health)
+        self.pods().get(pod).map_or_else(|| Health::Ended("it was never started".to_owned()), RealPod::health)
     }
 
     fn suspend(&self, pod: &str, suspended: bool) {
-        self.ask(pod, Ask::Suspend(suspended));
+        self.ask(pod, PodCommand::Suspend(suspended));
     }
 
-    fn crash(&self, pod: &str, database: Database) {
-        self.ask(pod, Ask::Crash(database));
+    fn crash(&self, pod: &str, database: OvnDb) {
+        self.ask(pod, PodCommand::Crash(database));
     }
 
     fn exec(&self, pod: &str, words: Vec<String>) -> BoxFuture<'static, Option<Output>> {
-        let (place, limit) = (self.pods().get(pod).and_then(Pod::place), self.settings.command_limit);
+        let (place, limit) = (self.pods().get(pod).and_then(RealPod::place), self.settings.command_limit);
         async move {
             let place = place?;
             // A blocking task holds a paused clock still, so that the limits of callers don't pass while a real command runs.
@@ -155,15 +155,15 @@ impl Backend for RealRaft {
 
 /// What a container has of the machine.
 #[derive(Clone, Debug)]
-struct Place {
+struct ContainerEnv {
     /// Its `/var/run/ovn`.
     run: PathBuf,
     /// Its `/etc/ovn`.
     data: PathBuf,
 }
 
-impl Place {
-    fn file(&self, database: Database) -> PathBuf {
+impl ContainerEnv {
+    fn file(&self, database: OvnDb) -> PathBuf {
         self.data.join(format!("{}.db", database.stem()))
     }
 }

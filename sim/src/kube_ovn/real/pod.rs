@@ -10,15 +10,15 @@ use std::{fs, io, net};
 
 use rustix::process::Signal;
 
-use super::super::backend::{Database, Health, Member};
-use super::server::{Condition, Server};
-use super::{Place, Settings, Shared, script};
+use super::super::backend::{Health, Member, OvnDb};
+use super::server::{OvsdbProcess, ProcessHealth};
+use super::{ContainerEnv, RealSettings, Shared, script};
 
 /// How often servers are asked how they are.
-const GLANCE: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How often a server that did not answer is asked again: what it was asked stands in a queue that must not fill up.
-const GLANCE_AT_SILENCE: Duration = Duration::from_secs(2);
+const UNRESPONSIVE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long the pod before this one may take to let go of the address.
 const ADDRESS_FREE_WITHIN: Duration = Duration::from_secs(10);
@@ -28,37 +28,37 @@ const DELETING: [&str; 4] = ["1.15.9", "1.15.10", "1.16.0", "1.16.1"];
 
 /// What a pod can be asked for.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Ask {
+pub(super) enum PodCommand {
     /// To end.
     Stop,
     /// To stand still, or to go on.
     Suspend(bool),
     /// To kill one server.
-    Crash(Database),
+    Crash(OvnDb),
 }
 
 /// A pod; dropping it kills what runs in it.
 #[derive(Debug)]
-pub(super) struct Pod {
-    state: Arc<State>,
-    asks: Option<Sender<Ask>>,
+pub(super) struct RealPod {
+    state: Arc<RealPodState>,
+    asks: Option<Sender<PodCommand>>,
     thread: Option<JoinHandle<()>>,
 }
 
 #[derive(Debug)]
-struct State {
+struct RealPodState {
     member: Member,
-    place: Place,
-    settings: Settings,
+    place: ContainerEnv,
+    settings: RealSettings,
     health: Shared<Health>,
     leaving: AtomicBool,
 }
 
-impl Pod {
-    pub(super) fn start(member: Member, run: PathBuf, settings: Settings) -> Self {
-        let place = Place { run, data: member.directory.clone() };
+impl RealPod {
+    pub(super) fn start(member: Member, run: PathBuf, settings: RealSettings) -> Self {
+        let place = ContainerEnv { run, data: member.directory.clone() };
         let health = Arc::new(Mutex::new(Health::Starting));
-        let state = Arc::new(State { member, place, settings, health, leaving: AtomicBool::new(false) });
+        let state = Arc::new(RealPodState { member, place, settings, health, leaving: AtomicBool::new(false) });
         let (asks, asked) = channel();
         // The thread is the parent of the servers: they are tethered to it.
         let working = Arc::clone(&state);
@@ -69,8 +69,8 @@ impl Pod {
         Self { state, asks: Some(asks), thread: thread.ok() }
     }
 
-    pub(super) fn ask(&self, ask: Ask) {
-        if matches!(ask, Ask::Stop) {
+    pub(super) fn ask(&self, ask: PodCommand) {
+        if matches!(ask, PodCommand::Stop) {
             self.state.leaving.store(true, Ordering::Relaxed);
         }
         // A pod that has ended is past all wishes.
@@ -86,12 +86,12 @@ impl Pod {
     }
 
     /// Where commands in its container work; none if it does not run.
-    pub(super) fn place(&self) -> Option<Place> {
+    pub(super) fn place(&self) -> Option<ContainerEnv> {
         self.runs().then(|| self.state.place.clone())
     }
 }
 
-impl Drop for Pod {
+impl Drop for RealPod {
     fn drop(&mut self) {
         self.state.leaving.store(true, Ordering::Relaxed);
         drop(self.asks.take());
@@ -99,7 +99,7 @@ impl Drop for Pod {
     }
 }
 
-impl State {
+impl RealPodState {
     fn set(&self, health: Health) {
         *self.health.lock().unwrap_or_else(PoisonError::into_inner) = health;
     }
@@ -108,15 +108,15 @@ impl State {
         self.leaving.load(Ordering::Relaxed)
     }
 
-    fn run(&self, asked: &Receiver<Ask>) {
+    fn run(&self, asked: &Receiver<PodCommand>) {
         let words = match self.bring_up() {
-            Ok(servers) => self.attend(servers, asked),
+            Ok(servers) => self.supervise(servers, asked),
             Err(words) => words,
         };
         self.set(Health::Ended(words));
     }
 
-    fn bring_up(&self) -> Result<Vec<Server>, String> {
+    fn bring_up(&self) -> Result<Vec<OvsdbProcess>, String> {
         fs::create_dir_all(&self.place.run).map_err(|error| error.to_string())?;
         self.await_address().map_err(|error| format!("{}: {error}", self.member.address))?;
         script::start(&self.member, &self.place, &self.settings, &|| self.leaves())
@@ -128,46 +128,46 @@ impl State {
         let free = || (6641..=6644).try_for_each(|port| net::TcpListener::bind((self.member.address, port)).map(drop));
         loop {
             match free() {
-                Err(_) if !self.leaves() && Instant::now() < until => thread::sleep(GLANCE / 4),
+                Err(_) if !self.leaves() && Instant::now() < until => thread::sleep(POLL_INTERVAL / 4),
                 other => return other,
             }
         }
     }
 
     /// Watches the servers until there is a reason to end them, and says which.
-    fn attend(&self, mut servers: Vec<Server>, asked: &Receiver<Ask>) -> String {
-        let mut watch = Watch::default();
+    fn supervise(&self, mut servers: Vec<OvsdbProcess>, asked: &Receiver<PodCommand>) -> String {
+        let mut watch = ServerMonitor::default();
         let mut pause = Duration::from_millis(20);
         let words = loop {
             match asked.recv_timeout(pause) {
-                Ok(Ask::Stop) => break "it was stopped".to_owned(),
+                Ok(PodCommand::Stop) => break "it was stopped".to_owned(),
                 Err(RecvTimeoutError::Disconnected) => return "it was killed".to_owned(),
-                Ok(Ask::Suspend(suspended)) => {
-                    signal(&mut servers, &Database::BOTH, if suspended { Signal::STOP } else { Signal::CONT });
+                Ok(PodCommand::Suspend(suspended)) => {
+                    signal(&mut servers, &OvnDb::BOTH, if suspended { Signal::STOP } else { Signal::CONT });
                     watch.suspended = suspended;
                 }
-                Ok(Ask::Crash(database)) => signal(&mut servers, &[database], Signal::KILL),
+                Ok(PodCommand::Crash(database)) => signal(&mut servers, &[database], Signal::KILL),
                 Err(RecvTimeoutError::Timeout) => {}
             }
-            pause = watch.look(&mut servers);
+            pause = watch.poll(&mut servers);
             self.set(watch.health());
             if let Some(reason) = watch.end(&self.settings) {
                 break reason;
             }
             if let Some(reason) = self.wipe(&watch) {
-                servers.drain(..).for_each(Server::end);
-                for database in Database::BOTH {
+                servers.drain(..).for_each(OvsdbProcess::end);
+                for database in OvnDb::BOTH {
                     let _ = fs::remove_file(self.place.file(database));
                 }
                 break reason;
             }
         };
-        servers.into_iter().for_each(Server::end);
+        servers.into_iter().for_each(OvsdbProcess::end);
         words
     }
 
     /// Why the databases are deleted, by the versions that do so.
-    fn wipe(&self, watch: &Watch) -> Option<String> {
+    fn wipe(&self, watch: &ServerMonitor) -> Option<String> {
         let wanted = self.member.node_ips.len();
         let fewest = watch.members?;
         let deleting = DELETING.contains(&self.member.version.trim_start_matches('v')) && watch.were >= wanted && fewest < wanted;
@@ -175,7 +175,7 @@ impl State {
     }
 }
 
-fn signal(servers: &mut [Server], databases: &[Database], signal: Signal) {
+fn signal(servers: &mut [OvsdbProcess], databases: &[OvnDb], signal: Signal) {
     for server in servers.iter_mut().filter(|server| databases.contains(&server.database)) {
         server.signal(signal);
     }
@@ -183,7 +183,7 @@ fn signal(servers: &mut [Server], databases: &[Database], signal: Signal) {
 
 /// What was seen of the servers of a pod.
 #[derive(Default)]
-struct Watch {
+struct ServerMonitor {
     suspended: bool,
     /// What is not well, and since when.
     trouble: Option<(String, Instant)>,
@@ -194,32 +194,32 @@ struct Watch {
     were: usize,
 }
 
-impl Watch {
+impl ServerMonitor {
     /// Asks the servers, and says when to ask again.
-    fn look(&mut self, servers: &mut [Server]) -> Duration {
+    fn poll(&mut self, servers: &mut [OvsdbProcess]) -> Duration {
         if self.suspended {
             self.note(Some("its servers do not answer".to_owned()));
-            return GLANCE;
+            return POLL_INTERVAL;
         }
-        let (mut words, mut pause, mut members) = (Vec::new(), GLANCE, Some(usize::MAX));
+        let (mut words, mut pause, mut members) = (Vec::new(), POLL_INTERVAL, Some(usize::MAX));
         let mut dead = false;
         for server in servers {
             let condition = server.condition();
-            members = if let Condition::Member(listed) = condition { members.map(|least| least.min(listed)) } else { None };
-            let said = match condition {
-                Condition::Member(_) => continue,
-                Condition::Unwell(said) => said,
+            members = if let ProcessHealth::Member(listed) = condition { members.map(|least| least.min(listed)) } else { None };
+            let reported = match condition {
+                ProcessHealth::Member(_) => continue,
+                ProcessHealth::Unwell(reported) => reported,
                 // The socket is there a moment after the process.
-                Condition::Silent(said) => {
-                    pause = if said.contains("No such file") { GLANCE / 4 } else { GLANCE_AT_SILENCE };
-                    said
+                ProcessHealth::Silent(reported) => {
+                    pause = if reported.contains("No such file") { POLL_INTERVAL / 4 } else { UNRESPONSIVE_POLL_INTERVAL };
+                    reported
                 }
-                Condition::Dead(said) => {
+                ProcessHealth::Dead(reported) => {
                     dead = true;
-                    said
+                    reported
                 }
             };
-            words.push(format!("{}: {said}", server.database.schema()));
+            words.push(format!("{}: {reported}", server.database.schema()));
         }
         self.members = members;
         self.were = self.were.max(members.unwrap_or(0));
@@ -238,7 +238,7 @@ impl Watch {
     }
 
     /// Why the kubelet ends the container, if it does.
-    fn end(&self, settings: &Settings) -> Option<String> {
+    fn end(&self, settings: &RealSettings) -> Option<String> {
         let (words, since) = self.trouble.as_ref()?;
         let gone = self.dead.is_some_and(|dead| dead.elapsed() >= settings.restart_dead);
         (gone || since.elapsed() >= settings.restart_unready).then(|| format!("liveness probe failed: {words}"))

@@ -9,13 +9,13 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::path::Path;
 
-use super::super::backend::{Database, Member};
-use super::server::Server;
-use super::{Place, Settings, answers, tools};
+use super::super::backend::{Member, OvnDb};
+use super::server::OvsdbProcess;
+use super::{ContainerEnv, RealSettings, rpc, tools};
 
 /// How a database comes to a file if it has none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Origin {
+enum DatabaseOrigin {
     /// A cluster of its own.
     Found,
     /// Joined to whatever cluster the server at this address belongs to.
@@ -27,58 +27,63 @@ enum Origin {
 /// `leave` is asked between steps whether there is reason to stop.
 pub(super) fn start(
     member: &Member,
-    place: &Place,
-    settings: &Settings,
+    place: &ContainerEnv,
+    settings: &RealSettings,
     leave: &dyn Fn() -> bool,
-) -> Result<Vec<Server>, String> {
+) -> Result<Vec<OvsdbProcess>, String> {
     if !member.node_ips.contains(&member.address) {
         let all: Vec<String> = member.node_ips.iter().map(ToString::to_string).collect();
         return Err(format!("ERROR! host ip {} not in env NODE_IPS {}", member.address, all.join(",")));
     }
     let failed = |what: &str, error: std::io::Error| format!("{what}: {error}");
     fs::create_dir_all(&place.data).map_err(|error| failed("can't create /etc/ovn", error))?;
-    for database in Database::BOTH {
+    for database in OvnDb::BOTH {
         drop_hopeless(&place.file(database), settings);
     }
     let leader =
-        |database| member.node_ips.iter().copied().find(|ip| !leave() && answers::leads(*ip, database, settings.query_limit));
-    let northbound = leader(Database::Northbound);
-    let southbound = northbound.and_then(|_| leader(Database::Southbound));
+        |database| member.node_ips.iter().copied().find(|ip| !leave() && rpc::leads(*ip, database, settings.query_limit));
+    let northbound = leader(OvnDb::Northbound);
+    let southbound = northbound.and_then(|_| leader(OvnDb::Southbound));
     let origins = decide(member.address, &member.node_ips, northbound, southbound);
     let mut servers = Vec::new();
-    for (database, origin) in Database::BOTH.into_iter().zip(origins) {
+    for (database, origin) in OvnDb::BOTH.into_iter().zip(origins) {
         if leave() {
             break;
         }
         let path = place.file(database);
         make(&path, database, member.address, origin, settings).map_err(|error| failed(database.schema(), error))?;
-        servers.push(Server::start(database, member.address, place).map_err(|error| failed("ovsdb-server", error))?);
+        servers.push(OvsdbProcess::start(database, member.address, place).map_err(|error| failed("ovsdb-server", error))?);
     }
     Ok(servers)
 }
 
-fn decide(own: Ipv4Addr, node_ips: &[Ipv4Addr], northbound: Option<Ipv4Addr>, southbound: Option<Ipv4Addr>) -> [Origin; 2] {
+fn decide(
+    own: Ipv4Addr,
+    node_ips: &[Ipv4Addr],
+    northbound: Option<Ipv4Addr>,
+    southbound: Option<Ipv4Addr>,
+) -> [DatabaseOrigin; 2] {
     let first = node_ips.first().copied().unwrap_or(own);
     if northbound.is_none() && first == own {
-        return [Origin::Found; 2];
+        return [DatabaseOrigin::Found; 2];
     }
-    [northbound, southbound].map(|leader| Origin::Join(leader.unwrap_or(first)))
+    [northbound, southbound].map(|leader| DatabaseOrigin::Join(leader.unwrap_or(first)))
 }
 
-fn make(path: &Path, database: Database, own: Ipv4Addr, origin: Origin, settings: &Settings) -> std::io::Result<()> {
+fn make(path: &Path, database: OvnDb, own: Ipv4Addr, origin: DatabaseOrigin, settings: &RealSettings) -> std::io::Result<()> {
     if path.exists() {
         return Ok(());
     }
     let raft = |ip: Ipv4Addr| format!("tcp:[{ip}]:{}", database.raft_port());
     let local = raft(own);
     match origin {
-        Origin::Found => {
+        DatabaseOrigin::Found => {
             let timer = format!("--election-timer={}", settings.election_timer.as_millis());
             let schema = tools::schema(database);
             let words = [timer.as_ref(), "create-cluster".as_ref(), path.as_os_str(), schema.as_os_str(), local.as_ref()];
             tools::ovsdb_tool(&words)?;
         }
-        Origin::Join(remote) => {
+        DatabaseOrigin::Join(remote) => {
             let remote = raft(remote);
             let words = ["join-cluster".as_ref(), path.as_os_str(), database.schema().as_ref(), local.as_ref(), remote.as_ref()];
             tools::ovsdb_tool(&words)?;
@@ -88,7 +93,7 @@ fn make(path: &Path, database: Database, own: Ipv4Addr, origin: Origin, settings
 }
 
 /// Removes a file that has waited for its cluster too long.
-fn drop_hopeless(path: &Path, settings: &Settings) {
+fn drop_hopeless(path: &Path, settings: &RealSettings) {
     let age = fs::metadata(path).and_then(|data| data.created()).ok().and_then(|born| born.elapsed().ok());
     if age.is_some_and(|age| age >= settings.joining_limit) {
         let check = tools::ovsdb_tool(&["check-cluster".as_ref(), path.as_os_str()]);
@@ -114,10 +119,10 @@ mod tests {
                 "{own} {northbound:?} {southbound:?}"
             );
         };
-        check(1, None, None, [Origin::Found; 2]);
-        check(1, None, Some(2), [Origin::Found; 2]);
-        check(2, None, None, [Origin::Join(ip(1)); 2]);
-        check(1, Some(2), Some(3), [Origin::Join(ip(2)), Origin::Join(ip(3))]);
-        check(3, Some(2), None, [Origin::Join(ip(2)), Origin::Join(ip(1))]);
+        check(1, None, None, [DatabaseOrigin::Found; 2]);
+        check(1, None, Some(2), [DatabaseOrigin::Found; 2]);
+        check(2, None, None, [DatabaseOrigin::Join(ip(1)); 2]);
+        check(1, Some(2), Some(3), [DatabaseOrigin::Join(ip(2)), DatabaseOrigin::Join(ip(3))]);
+        check(3, Some(2), None, [DatabaseOrigin::Join(ip(2)), DatabaseOrigin::Join(ip(1))]);
     }
 }

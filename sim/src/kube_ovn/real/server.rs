@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::super::backend::Database;
-use super::answers::{self, Said};
-use super::{Place, tools};
+use super::super::backend::OvnDb;
+use super::rpc::{self, ControlReply};
+use super::{ContainerEnv, tools};
 
 /// A server that is asked to end does so at once, unless it is suspended.
 const ENDS_WITHIN: Duration = Duration::from_secs(2);
@@ -21,16 +21,16 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 
 /// A running server; dropping it kills it.
 #[derive(Debug)]
-pub(super) struct Server {
-    pub(super) database: Database,
+pub(super) struct OvsdbProcess {
+    pub(super) database: OvnDb,
     child: Child,
     control: PathBuf,
-    said: PathBuf,
+    reported: PathBuf,
 }
 
 /// How a server is.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Condition {
+pub(super) enum ProcessHealth {
     /// A member that knows a leader; with how many servers it lists.
     Member(usize),
     /// It runs and is not that.
@@ -41,11 +41,11 @@ pub(super) enum Condition {
     Dead(String),
 }
 
-impl Server {
+impl OvsdbProcess {
     /// Starts a server on its file, which must be there.
-    pub(super) fn start(database: Database, address: Ipv4Addr, place: &Place) -> io::Result<Self> {
+    pub(super) fn start(database: OvnDb, address: Ipv4Addr, place: &ContainerEnv) -> io::Result<Self> {
         let named = |ending: &str| place.run.join(format!("{}.{ending}", database.stem()));
-        let (control, said) = (named("ctl"), named("out"));
+        let (control, reported) = (named("ctl"), named("out"));
         let mut command = tools::tethered("ovsdb-server")?;
         command.args(["-vconsole:emer", "-vsyslog:off", "-vfile:info"]);
         command.arg(option("--log-file", &named("log").display()));
@@ -53,28 +53,28 @@ impl Server {
         command.arg(option("--remote", &format_args!("punix:{}", named("sock").display())));
         command.arg(option("--unixctl", &control.display())).arg(option("--pidfile", &named("pid").display()));
         command.arg(place.file(database));
-        let out = File::create(&said)?;
+        let out = File::create(&reported)?;
         let child = command.stdout(Stdio::null()).stderr(out).spawn()?;
-        Ok(Self { database, child, control, said })
+        Ok(Self { database, child, control, reported })
     }
 
     /// How it is, by its own words.
-    pub(super) fn condition(&mut self) -> Condition {
+    pub(super) fn condition(&mut self) -> ProcessHealth {
         match self.child.try_wait() {
             Ok(None) => {}
-            Ok(Some(status)) => return Condition::Dead(self.last_words(&status.to_string())),
-            Err(error) => return Condition::Dead(error.to_string()),
+            Ok(Some(status)) => return ProcessHealth::Dead(self.last_output(&status.to_string())),
+            Err(error) => return ProcessHealth::Dead(error.to_string()),
         }
-        match answers::command(&self.control, ("cluster/status", self.database.schema()), ANSWERS_WITHIN) {
-            Ok(Said::Yes(status)) => judge(&status),
-            Ok(Said::No(words)) => Condition::Unwell(words),
-            Err(error) => Condition::Silent(error.to_string()),
+        match rpc::command(&self.control, ("cluster/status", self.database.schema()), ANSWERS_WITHIN) {
+            Ok(ControlReply::Yes(status)) => parse_health(&status),
+            Ok(ControlReply::No(words)) => ProcessHealth::Unwell(words),
+            Err(error) => ProcessHealth::Silent(error.to_string()),
         }
     }
 
-    fn last_words(&self, status: &str) -> String {
-        let said = std::fs::read_to_string(&self.said).unwrap_or_default();
-        said.lines().rfind(|line| !line.is_empty()).unwrap_or(status).to_owned()
+    fn last_output(&self, status: &str) -> String {
+        let reported = std::fs::read_to_string(&self.reported).unwrap_or_default();
+        reported.lines().rfind(|line| !line.is_empty()).unwrap_or(status).to_owned()
     }
 
     /// Sends it a signal; it has not been waited for, so its number is its own.
@@ -93,7 +93,7 @@ impl Server {
     }
 }
 
-impl Drop for Server {
+impl Drop for OvsdbProcess {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -101,13 +101,13 @@ impl Drop for Server {
 }
 
 /// A status is read for people here, not for decisions: whoever decides has a parser of its own.
-fn judge(status: &str) -> Condition {
+fn parse_health(status: &str) -> ProcessHealth {
     let line = |key: &str| status.lines().find_map(|line| line.strip_prefix(key)).unwrap_or("not reported").trim();
     let servers = status.lines().skip_while(|line| *line != "Servers:").skip(1).filter(|line| !line.trim().is_empty()).count();
     match (line("Status:"), line("Leader:")) {
-        ("cluster member", "unknown") => Condition::Unwell("no leader is known".to_owned()),
-        ("cluster member", _) => Condition::Member(servers),
-        (other, _) => Condition::Unwell(other.to_owned()),
+        ("cluster member", "unknown") => ProcessHealth::Unwell("no leader is known".to_owned()),
+        ("cluster member", _) => ProcessHealth::Member(servers),
+        (other, _) => ProcessHealth::Unwell(other.to_owned()),
     }
 }
 

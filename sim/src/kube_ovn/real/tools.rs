@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::super::backend::Database;
+use super::super::backend::OvnDb;
 use crate::containers::Output;
 
 /// Everything that is run here, with `setpriv`, which sees to it that no process outlives the thread that started it.
@@ -19,13 +19,13 @@ const NEEDED: [&str; 8] =
 const MORE_PLACES: [&str; 2] = ["/usr/sbin", "/usr/local/sbin"];
 
 /// How often it is looked whether a program has ended.
-const GLANCE: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// What a real raft lacks on this machine, in words for people; none if it can be run.
 pub fn missing() -> Option<String> {
     let program = NEEDED.iter().find(|name| find(name).is_none()).map(|name| format!("the program {name}"));
     let schema = || {
-        let schema = Database::BOTH.map(schema).into_iter().find(|path| !path.is_file())?;
+        let schema = OvnDb::BOTH.map(schema).into_iter().find(|path| !path.is_file())?;
         Some(format!("the file {}", schema.display()))
     };
     let what = program.or_else(schema)?;
@@ -41,10 +41,10 @@ pub(super) fn find(name: &str) -> Option<PathBuf> {
 }
 
 /// The schema of a database, as OVN's package has it.
-pub(super) fn schema(database: Database) -> PathBuf {
+pub(super) fn schema(database: OvnDb) -> PathBuf {
     Path::new("/usr/share/ovn").join(match database {
-        Database::Northbound => "ovn-nb.ovsschema",
-        Database::Southbound => "ovn-sb.ovsschema",
+        OvnDb::Northbound => "ovn-nb.ovsschema",
+        OvnDb::Southbound => "ovn-sb.ovsschema",
     })
 }
 
@@ -84,7 +84,7 @@ pub(super) fn wait(child: &mut Child, limit: Duration) -> io::Result<Option<std:
         match child.try_wait()? {
             Some(status) => return Ok(Some(status)),
             None if Instant::now() >= until => return Ok(None),
-            None => thread::sleep(GLANCE),
+            None => thread::sleep(POLL_INTERVAL),
         }
     }
 }
@@ -108,6 +108,6 @@ pub(super) fn ovsdb_tool(words: &[&OsStr]) -> io::Result<String> {
     let mut command = tethered("ovsdb-tool")?;
     command.args(["-vconsole:off", "-vsyslog:off"]).args(words);
     let output = run(command, LIMIT)?;
-    let said = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-    if output.code == 0 { Ok(said(&output.stdout)) } else { Err(io::Error::other(said(&output.stderr))) }
+    let reported = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    if output.code == 0 { Ok(reported(&output.stdout)) } else { Err(io::Error::other(reported(&output.stderr))) }
 }

@@ -5,13 +5,13 @@ use std::net::Ipv4Addr;
 use serde_json::{Value, json};
 
 use super::{ROUTER_PORTS, is_on, owner_of};
-use crate::openstack::state::{Kind, State};
+use crate::openstack::state::{CloudKind, CloudState};
 use crate::world::json::text;
 
 /// Addresses are allocated upwards from here.
 const BASE: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 9);
 
-impl State {
+impl CloudState {
     /// An external address that was never used before.
     pub(crate) fn allocate_address(&mut self) -> String {
         self.allocated += 1;
@@ -20,10 +20,11 @@ impl State {
 
     /// Points a floating IP at a port, or at none.
     pub(crate) fn associate(&mut self, id: &str, port: Option<&str>) {
-        let fixed = port.and_then(|port| self.get(Kind::Port, port)).map_or(Value::Null, |port| port["fixed_ips"][0].clone());
+        let fixed =
+            port.and_then(|port| self.get(CloudKind::Port, port)).map_or(Value::Null, |port| port["fixed_ips"][0].clone());
         let is_interface = |port: &&Value| ROUTER_PORTS.contains(&owner_of(port)) && is_on(port, text(&fixed, "/subnet_id"));
-        let router = self.all(Kind::Port).find(is_interface).map_or(Value::Null, |port| port["device_id"].clone());
-        if let Some(floating) = self.get_mut(Kind::FloatingIp, id) {
+        let router = self.all(CloudKind::Port).find(is_interface).map_or(Value::Null, |port| port["device_id"].clone());
+        if let Some(floating) = self.get_mut(CloudKind::FloatingIp, id) {
             floating["port_id"] = json!(port);
             floating["fixed_ip_address"] = fixed["ip_address"].clone();
             floating["router_id"] = router;
@@ -32,7 +33,7 @@ impl State {
     }
 
     pub(in crate::openstack) fn detach_floating_ips(&mut self, port: &str) {
-        let attached = self.all(Kind::FloatingIp).filter(|floating| floating["port_id"] == port);
+        let attached = self.all(CloudKind::FloatingIp).filter(|floating| floating["port_id"] == port);
         let attached: Vec<String> = attached.map(|floating| text(floating, "/id").to_owned()).collect();
         for id in attached {
             self.associate(&id, None);
@@ -41,7 +42,7 @@ impl State {
 
     /// Whether a floating IP leads through a router to a port on a subnet.
     pub(super) fn routes_floating_ip(&self, router: &str, subnet: &str) -> bool {
-        let attached = self.all(Kind::FloatingIp).filter(|floating| floating["router_id"] == router);
-        attached.filter_map(|floating| self.get(Kind::Port, text(floating, "/port_id"))).any(|port| is_on(port, subnet))
+        let attached = self.all(CloudKind::FloatingIp).filter(|floating| floating["router_id"] == router);
+        attached.filter_map(|floating| self.get(CloudKind::Port, text(floating, "/port_id"))).any(|port| is_on(port, subnet))
     }
 }

@@ -11,80 +11,86 @@ mod trunks;
 use http::Method;
 use serde_json::{Value, json};
 
-use super::answer::{Answer, Question, Refusal};
-use super::state::{Kind, State};
+use super::protocol::{ServiceError, ServiceRequest, ServiceResponse};
+use super::state::{CloudKind, CloudState};
 use list::only;
 
-pub(super) fn answer(state: &mut State, question: &Question<'_>) -> Result<Answer, Refusal> {
-    let (first, path) = question.path.split_first().ok_or_else(Refusal::no_such_path)?;
+pub(super) fn answer(state: &mut CloudState, request: &ServiceRequest<'_>) -> Result<ServiceResponse, ServiceError> {
+    let (first, path) = request.path.split_first().ok_or_else(ServiceError::no_such_path)?;
     if *first != "v2.0" {
-        return Err(Refusal::no_such_path());
+        return Err(ServiceError::no_such_path());
     }
-    let (named, path) = path.split_first().ok_or_else(Refusal::no_such_path)?;
-    let kind = Kind::NETWORK.into_iter().find(|kind| kind.in_path() == *named).ok_or_else(Refusal::no_such_path)?;
+    let (named, path) = path.split_first().ok_or_else(ServiceError::no_such_path)?;
+    let kind = CloudKind::NETWORK.into_iter().find(|kind| kind.in_path() == *named).ok_or_else(ServiceError::no_such_path)?;
     match path {
-        [] if *question.method == Method::GET => list::list(state, kind, question),
-        [] if *question.method == Method::POST => creation::create(state, kind, question),
-        [id] => one(state, kind, id, question),
+        [] if *request.method == Method::GET => list::list(state, kind, request),
+        [] if *request.method == Method::POST => creation::create(state, kind, request),
+        [id] => one(state, kind, id, request),
         [id, action] => {
             known(state, kind, id)?;
-            act(state, kind, id, action, question)
+            act(state, kind, id, action, request)
         }
-        _ => Err(Refusal::no_such_path()),
+        _ => Err(ServiceError::no_such_path()),
     }
 }
 
-fn one(state: &mut State, kind: Kind, id: &str, question: &Question<'_>) -> Result<Answer, Refusal> {
+fn one(state: &mut CloudState, kind: CloudKind, id: &str, request: &ServiceRequest<'_>) -> Result<ServiceResponse, ServiceError> {
     let object = known(state, kind, id)?;
-    match *question.method {
-        Method::GET => Ok(Answer::new(200, json!({ kind.one(): only(object, question) }))),
-        Method::PUT => creation::update(state, kind, id, question),
-        Method::DELETE => deletion::delete(state, kind, id).map(|()| Answer::empty(204)),
-        _ => Err(Refusal::no_such_method()),
+    match *request.method {
+        Method::GET => Ok(ServiceResponse::new(200, json!({ kind.one(): only(object, request) }))),
+        Method::PUT => creation::update(state, kind, id, request),
+        Method::DELETE => deletion::delete(state, kind, id).map(|()| ServiceResponse::empty(204)),
+        _ => Err(ServiceError::no_such_method()),
     }
 }
 
-fn act(state: &mut State, kind: Kind, id: &str, action: &str, question: &Question<'_>) -> Result<Answer, Refusal> {
-    match (kind, action, question.method) {
+fn act(
+    state: &mut CloudState,
+    kind: CloudKind,
+    id: &str,
+    action: &str,
+    request: &ServiceRequest<'_>,
+) -> Result<ServiceResponse, ServiceError> {
+    match (kind, action, request.method) {
         (_, "tags", &Method::GET) => {
             let tags = state.get(kind, id).map_or(Value::Null, |object| object["tags"].clone());
-            Ok(Answer::new(200, json!({ "tags": tags })))
+            Ok(ServiceResponse::new(200, json!({ "tags": tags })))
         }
         (_, "tags", &Method::PUT) => {
-            let tags = question.body["tags"].clone();
+            let tags = request.body["tags"].clone();
             if let Some(object) = state.get_mut(kind, id) {
                 object["tags"] = tags.clone();
             }
-            state.touch(kind, id, question.now);
-            Ok(Answer::new(200, json!({ "tags": tags })))
+            state.touch(kind, id, request.now);
+            Ok(ServiceResponse::new(200, json!({ "tags": tags })))
         }
-        (Kind::Router, "add_router_interface", &Method::PUT) => interfaces::add(state, id, question),
-        (Kind::Router, "remove_router_interface", &Method::PUT) => interfaces::remove(state, id, question),
-        (Kind::Trunk, "get_subports", &Method::GET) => trunks::sub_ports(state, id),
-        (Kind::Trunk, "add_subports", &Method::PUT) => trunks::add(state, id, question),
-        (Kind::Trunk, "remove_subports", &Method::PUT) => trunks::remove(state, id, question),
-        _ => Err(Refusal::no_such_path()),
+        (CloudKind::Router, "add_router_interface", &Method::PUT) => interfaces::add(state, id, request),
+        (CloudKind::Router, "remove_router_interface", &Method::PUT) => interfaces::remove(state, id, request),
+        (CloudKind::Trunk, "get_subports", &Method::GET) => trunks::sub_ports(state, id),
+        (CloudKind::Trunk, "add_subports", &Method::PUT) => trunks::add(state, id, request),
+        (CloudKind::Trunk, "remove_subports", &Method::PUT) => trunks::remove(state, id, request),
+        _ => Err(ServiceError::no_such_path()),
     }
 }
 
 /// The object of this id, or why it can't be found.
-fn known<'s>(state: &'s State, kind: Kind, id: &str) -> Result<&'s Value, Refusal> {
+fn known<'s>(state: &'s CloudState, kind: CloudKind, id: &str) -> Result<&'s Value, ServiceError> {
     state.get(kind, id).ok_or_else(|| not_found(kind, id))
 }
 
-fn not_found(kind: Kind, id: &str) -> Refusal {
+fn not_found(kind: CloudKind, id: &str) -> ServiceError {
     let (name, message) = match kind {
-        Kind::Network => ("NetworkNotFound", format!("Network {id} could not be found.")),
-        Kind::Subnet => ("SubnetNotFound", format!("Subnet {id} could not be found.")),
-        Kind::Port => ("PortNotFound", format!("Port {id} could not be found.")),
-        Kind::Router => ("RouterNotFound", format!("Router {id} could not be found")),
-        Kind::Trunk => ("TrunkNotFound", format!("Trunk {id} could not be found.")),
-        Kind::SecurityGroup => ("SecurityGroupNotFound", format!("Security group {id} does not exist")),
-        Kind::SubnetPool => ("SubnetPoolNotFound", format!("Subnet pool {id} could not be found.")),
-        Kind::FloatingIp => ("FloatingIPNotFound", format!("Floating IP {id} could not be found")),
-        Kind::LoadBalancer | Kind::Server => ("HTTPNotFound", "The resource could not be found.".to_owned()),
+        CloudKind::Network => ("NetworkNotFound", format!("Network {id} could not be found.")),
+        CloudKind::Subnet => ("SubnetNotFound", format!("Subnet {id} could not be found.")),
+        CloudKind::Port => ("PortNotFound", format!("Port {id} could not be found.")),
+        CloudKind::Router => ("RouterNotFound", format!("Router {id} could not be found")),
+        CloudKind::Trunk => ("TrunkNotFound", format!("Trunk {id} could not be found.")),
+        CloudKind::SecurityGroup => ("SecurityGroupNotFound", format!("Security group {id} does not exist")),
+        CloudKind::SubnetPool => ("SubnetPoolNotFound", format!("Subnet pool {id} could not be found.")),
+        CloudKind::FloatingIp => ("FloatingIPNotFound", format!("Floating IP {id} could not be found")),
+        CloudKind::LoadBalancer | CloudKind::Server => ("HTTPNotFound", "The resource could not be found.".to_owned()),
     };
-    Refusal::new(404, name, message)
+    ServiceError::new(404, name, message)
 }
 
 /// What a router's ports on its subnets say of their device, whichever kind of router it is.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterShape, Extra, InstalledOperator, ShapeError};
+use super::{ClusterShape, Extra, OperatorShape, ShapeError};
 
 /// Things that many clusters have beside the platform.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,7 +56,7 @@ impl ClusterShape {
     pub fn with_node_health_checks(mut self, operator: &str) -> Self {
         self.node_health_checks = true;
         self.health_check_minutes = None;
-        self.installed_operators.push(InstalledOperator {
+        self.installed_operators.push(OperatorShape {
             name: format!("node-healthcheck-operator.v{operator}"),
             namespace: "openshift-workload-availability".to_owned(),
             max_openshift: None,

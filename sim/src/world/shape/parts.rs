@@ -110,9 +110,9 @@ pub enum Extra {
 /// How the cluster's components come by their cloud credentials.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Credentials {
+pub struct CredentialsShape {
     /// `spec.credentialsMode`.
-    pub mode: CredentialsMode,
+    pub mode: CcoMode,
     /// Whether the root credentials are still in `kube-system`.
     pub root_secret: bool,
     /// `spec.serviceAccountIssuer` of the Authentication: set where ccoctl made short-lived credentials.
@@ -121,15 +121,15 @@ pub struct Credentials {
     pub upgradeable_to: String,
 }
 
-impl Default for Credentials {
+impl Default for CredentialsShape {
     fn default() -> Self {
-        Self { mode: CredentialsMode::Default, root_secret: true, issuer: String::new(), upgradeable_to: String::new() }
+        Self { mode: CcoMode::Default, root_secret: true, issuer: String::new(), upgradeable_to: String::new() }
     }
 }
 
 /// `spec.credentialsMode` of the CloudCredential.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CredentialsMode {
+pub enum CcoMode {
     /// Empty: the operator finds out what the root credentials may do.
     #[default]
     Default,
@@ -141,7 +141,7 @@ pub enum CredentialsMode {
     Manual,
 }
 
-impl CredentialsMode {
+impl CcoMode {
     /// As the object spells it.
     pub fn text(self) -> &'static str {
         match self {
@@ -156,7 +156,7 @@ impl CredentialsMode {
 /// One mirror of an image repository.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Mirror {
+pub struct MirrorShape {
     /// The repository whose images are mirrored.
     pub source: String,
     /// Where they are pulled from.
@@ -190,7 +190,7 @@ pub struct AlertShape {
 
 /// What connects the pods of all nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum NetworkPlugin {
+pub enum CniPlugin {
     /// OVN-Kubernetes.
     #[default]
     #[serde(rename = "OVNKubernetes")]
@@ -202,7 +202,7 @@ pub enum NetworkPlugin {
     Kuryr,
 }
 
-impl NetworkPlugin {
+impl CniPlugin {
     /// Every plugin.
     pub const ALL: [Self; 3] = [Self::Ovn, Self::Sdn, Self::Kuryr];
 

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::TimeDelta;
 use serde_json::{Value, json};
 
-use super::Snapshot;
+use super::SnapshotFile;
 use crate::clock::rfc3339;
-use crate::shape::NetworkPlugin;
+use crate::shape::CniPlugin;
 use crate::store::resources::{
     CLUSTERVERSIONS, DAEMONSETS, DEPLOYMENTS, MACHINECONFIGPOOLS, MACHINES, MACHINESETS, NODES, PDBS, PODS, REPLICASETS,
 };
-use crate::store::{ApiError, Resource, Store};
+use crate::store::{ApiError, ResourceType, Store};
 use crate::world::config::{namespace, namespaces};
 use crate::world::json::{self, annotation, condition_is, name, text, time};
 use crate::world::nodes::{MACHINE_FINALIZER, NodePlan, node_object};
@@ -19,17 +19,17 @@ use crate::world::operators::OPERATORS;
 use crate::world::placement::is_windows;
 use crate::world::pools::mco;
 use crate::world::workloads::start;
-use crate::world::{CLUSTER_AGE, Draft, Plan, image_mode, overlays, pools};
+use crate::world::{BuildContext, CLUSTER_AGE, ObjectDraft, image_mode, overlays, pools};
 
-impl Snapshot {
+impl SnapshotFile {
     /// Nodes, machines and workloads, in place of generated ones.
-    pub(in crate::world) fn drafts(&self, plan: &mut Plan<'_>) -> Vec<Draft> {
+    pub(in crate::world) fn drafts(&self, plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
         let mut all = self.new_namespaces(plan.shape.network);
         all.extend(self.machine_drafts());
         all.extend(self.node_drafts(plan));
         all.extend(image_mode::drafts(plan));
         all.extend(self.workload_drafts());
-        all.extend(self.of("PodDisruptionBudget").map(|budget| Draft::new(PDBS, budget.clone())));
+        all.extend(self.of("PodDisruptionBudget").map(|budget| ObjectDraft::new(PDBS, budget.clone())));
         all.extend(self.pod_drafts(plan));
         all
     }
@@ -50,34 +50,34 @@ impl Snapshot {
             "Cluster",
         ];
         for object in self.objects.iter().filter(|object| plain.contains(&text(object, "/kind"))) {
-            overlays::lay(store, object)?;
+            overlays::apply(store, object)?;
         }
         for operator in self.of("ClusterOperator").filter(|o| OPERATORS.iter().any(|known| known.name == name(o))) {
-            lay_fields(store, operator, &["/status/conditions"])?;
+            overlay_fields(store, operator, &["/status/conditions"])?;
         }
         for pool in self.of("MachineConfigPool") {
             // Its configuration is the simulated operator's own affair.
             let fields = ["/metadata/labels", "/metadata/annotations", "/spec/nodeSelector", "/spec/maxUnavailable"];
-            lay_fields(store, pool, &fields)?;
+            overlay_fields(store, pool, &fields)?;
         }
         let fields = ["/spec/clusterID", "/spec/overrides", "/status/history"];
-        self.of("ClusterVersion").try_for_each(|version| lay_fields(store, version, &fields))?;
+        self.of("ClusterVersion").try_for_each(|version| overlay_fields(store, version, &fields))?;
         self.hold_back(store)?;
         [CLUSTERVERSIONS, MACHINECONFIGPOOLS].iter().try_for_each(|resource| observe(store, resource))
     }
 
-    fn new_namespaces(&self, plugin: NetworkPlugin) -> Vec<Draft> {
+    fn new_namespaces(&self, plugin: CniPlugin) -> Vec<ObjectDraft> {
         let platform: BTreeSet<String> = namespaces(plugin).iter().map(|draft| name(&draft.object).to_owned()).collect();
         let used: BTreeSet<&str> = self.objects.iter().map(json::namespace).filter(|ns| !ns.is_empty()).collect();
         used.into_iter().filter(|ns| !platform.contains(*ns) && *ns != plugin.daemon_set().0).map(namespace).collect()
     }
 
-    fn machine_drafts(&self) -> Vec<Draft> {
-        let sets = self.of("MachineSet").map(|set| Draft::new(MACHINESETS, set.clone()));
+    fn machine_drafts(&self) -> Vec<ObjectDraft> {
+        let sets = self.of("MachineSet").map(|set| ObjectDraft::new(MACHINESETS, set.clone()));
         let machines = self.of("Machine").map(|machine| {
             let mut object = machine.clone();
             object["metadata"]["finalizers"] = json!([MACHINE_FINALIZER]);
-            let draft = Draft::new(MACHINES, object);
+            let draft = ObjectDraft::new(MACHINES, object);
             match text(machine, "/metadata/ownerReferences/0/kind") {
                 "MachineSet" => {
                     draft.owned_by(&MACHINESETS, json::namespace(machine), text(machine, "/metadata/ownerReferences/0/name"))
@@ -88,7 +88,7 @@ impl Snapshot {
         sets.chain(machines).collect()
     }
 
-    fn node_drafts(&self, plan: &mut Plan<'_>) -> Vec<Draft> {
+    fn node_drafts(&self, plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
         let mut all = vec![];
         let by_name: BTreeMap<&str, &Value> = self.of("Node").map(|node| (name(node), node)).collect();
         for (pool, nodes) in self.nodes_by_pool() {
@@ -102,20 +102,20 @@ impl Snapshot {
                 resemble(&mut object, real);
                 image_mode::install(plan, &pool, &mut object);
                 let age = time(real, "/metadata/creationTimestamp").map_or(CLUSTER_AGE, |born| self.taken - born);
-                all.push(Draft::new(NODES, object).aged(age));
+                all.push(ObjectDraft::new(NODES, object).aged(age));
             }
         }
         // No pool has them, and no controller here changes them.
-        all.extend(self.of("Node").filter(|node| is_windows(node)).map(|node| Draft::new(NODES, node.clone())));
+        all.extend(self.of("Node").filter(|node| is_windows(node)).map(|node| ObjectDraft::new(NODES, node.clone())));
         all
     }
 
-    fn workload_drafts(&self) -> Vec<Draft> {
-        let deployments = self.of("Deployment").map(|object| Draft::new(DEPLOYMENTS, runnable(object)));
-        let daemons = self.of("DaemonSet").map(|object| Draft::new(DAEMONSETS, with_containers(object)));
+    fn workload_drafts(&self) -> Vec<ObjectDraft> {
+        let deployments = self.of("Deployment").map(|object| ObjectDraft::new(DEPLOYMENTS, runnable(object)));
+        let daemons = self.of("DaemonSet").map(|object| ObjectDraft::new(DAEMONSETS, with_containers(object)));
         let owners: BTreeSet<(&str, &str)> = self.of("Deployment").map(|owner| (json::namespace(owner), name(owner))).collect();
         let sets = self.of("ReplicaSet").map(|object| {
-            let draft = Draft::new(REPLICASETS, runnable(object));
+            let draft = ObjectDraft::new(REPLICASETS, runnable(object));
             // A replica set is called after its deployment and a digest.
             match name(object).rsplit_once('-').filter(|(owner, _)| owners.contains(&(json::namespace(object), owner))) {
                 Some((deployment, _)) => draft.owned_by(&DEPLOYMENTS, json::namespace(object), deployment),
@@ -125,12 +125,12 @@ impl Snapshot {
         let stateful = self.of("StatefulSet").map(|object| {
             let mut set = runnable(object);
             set["kind"] = json!("ReplicaSet");
-            Draft::new(REPLICASETS, set)
+            ObjectDraft::new(REPLICASETS, set)
         });
         deployments.chain(daemons).chain(sets).chain(stateful).collect()
     }
 
-    fn pod_drafts(&self, plan: &Plan<'_>) -> Vec<Draft> {
+    fn pod_drafts(&self, plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
         let nodes: BTreeSet<&str> = self.of("Node").map(name).collect();
         let running = self.of("Pod").filter(|pod| nodes.contains(text(pod, "/spec/nodeName")));
         running.map(|pod| pod_draft(pod, plan)).collect()
@@ -138,7 +138,7 @@ impl Snapshot {
 }
 
 /// Lets the operators have seen what was laid over their objects: they were there before the simulation.
-fn observe(store: &Store, resource: &Resource) -> Result<(), ApiError> {
+fn observe(store: &Store, resource: &ResourceType) -> Result<(), ApiError> {
     store.list(resource).iter().try_for_each(|object| {
         let generation = object["metadata"]["generation"].clone();
         store.modify(resource, None, name(object), |object| object["status"]["observedGeneration"] = generation).map(drop)
@@ -146,7 +146,7 @@ fn observe(store: &Store, resource: &Resource) -> Result<(), ApiError> {
 }
 
 /// Lays some fields of an object over the generated one of its name, those that it has.
-fn lay_fields(store: &Store, object: &Value, fields: &[&str]) -> Result<(), ApiError> {
+fn overlay_fields(store: &Store, object: &Value, fields: &[&str]) -> Result<(), ApiError> {
     let mut known = json!({ "apiVersion": object["apiVersion"], "kind": object["kind"], "metadata": { "name": name(object) } });
     for field in fields {
         let (part, key) = field.trim_start_matches('/').split_once('/').unwrap_or((field, ""));
@@ -154,7 +154,7 @@ fn lay_fields(store: &Store, object: &Value, fields: &[&str]) -> Result<(), ApiE
             known[part][key] = value.clone();
         }
     }
-    overlays::lay(store, &known)
+    overlays::apply(store, &known)
 }
 
 /// Gives a generated node what is known of the real one.
@@ -208,7 +208,7 @@ fn runnable(object: &Value) -> Value {
     made
 }
 
-fn pod_draft(pod: &Value, plan: &Plan<'_>) -> Draft {
+fn pod_draft(pod: &Value, plan: &BuildContext<'_>) -> ObjectDraft {
     let mut made = pod.clone();
     let owner = (text(pod, "/metadata/ownerReferences/0/kind"), text(pod, "/metadata/ownerReferences/0/name"));
     made["metadata"].as_object_mut().map(|metadata| metadata.remove("ownerReferences"));
@@ -221,12 +221,12 @@ fn pod_draft(pod: &Value, plan: &Plan<'_>) -> Draft {
     }
     let ns = json::namespace(pod);
     match owner {
-        ("ReplicaSet" | "StatefulSet", set) => Draft::new(PODS, made).owned_by(&REPLICASETS, ns, set),
-        ("DaemonSet", set) => Draft::new(PODS, made).owned_by(&DAEMONSETS, ns, set),
-        ("" | "Node", _) => Draft::new(PODS, made),
+        ("ReplicaSet" | "StatefulSet", set) => ObjectDraft::new(PODS, made).owned_by(&REPLICASETS, ns, set),
+        ("DaemonSet", set) => ObjectDraft::new(PODS, made).owned_by(&DAEMONSETS, ns, set),
+        ("" | "Node", _) => ObjectDraft::new(PODS, made),
         (kind, owner) => {
             made["metadata"]["ownerReferences"] = json!([{ "apiVersion": text(pod, "/metadata/ownerReferences/0/apiVersion"), "kind": kind, "name": owner, "uid": "", "controller": true }]);
-            Draft::new(PODS, made)
+            ObjectDraft::new(PODS, made)
         }
     }
 }

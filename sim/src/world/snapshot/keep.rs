@@ -6,7 +6,7 @@ use crate::world::json::{name, text};
 
 /// A kind that a snapshot has, where it is served, and what is kept of it.
 #[derive(Clone, Copy, Debug)]
-pub struct Kept {
+pub struct CapturedKind {
     /// Group and version, as in `apiVersion`.
     pub api_version: &'static str,
     /// The kind.
@@ -14,14 +14,14 @@ pub struct Kept {
     /// Its name in paths.
     pub plural: &'static str,
     /// Which of its objects.
-    pub scope: Reach,
+    pub scope: CaptureScope,
     /// The fields beside name, namespace, labels and known annotations; `[]` is every entry of a list.
     fields: &'static [&'static str],
 }
 
 /// Which objects of a kind a snapshot reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reach {
+pub enum CaptureScope {
     /// All of them.
     All,
     /// All of them, but without the rest of them in case they are copies by this label.
@@ -78,14 +78,19 @@ const SIGNERS: [(&str, &str); 3] = [
 
 const GATES: [(&str, &str); 2] = [("openshift-config-managed", "admin-gates"), ("openshift-config", "admin-acks")];
 
-const fn kept(api_version: &'static str, kind: &'static str, plural: &'static str, fields: &'static [&'static str]) -> Kept {
-    Kept { api_version, kind, plural, scope: Reach::All, fields }
+const fn kept(
+    api_version: &'static str,
+    kind: &'static str,
+    plural: &'static str,
+    fields: &'static [&'static str],
+) -> CapturedKind {
+    CapturedKind { api_version, kind, plural, scope: CaptureScope::All, fields }
 }
 
 const WORKLOAD: [&str; 4] = ["spec.replicas", "spec.selector", "spec.template.metadata.labels", "status.replicas"];
 
 /// Every kind, in the order in which they are read.
-pub const KINDS: [Kept; 24] = [
+pub const KINDS: [CapturedKind; 24] = [
     kept(
         "config.openshift.io/v1",
         "ClusterVersion",
@@ -208,8 +213,8 @@ pub const KINDS: [Kept; 24] = [
         &["spec.evictionStrategy", "status.phase", "status.nodeName"],
     ),
     kept("postgresql.cnpg.io/v1", "Cluster", "clusters", &["spec.instances"]),
-    Kept {
-        scope: Reach::Without("olm.copiedFrom"),
+    CapturedKind {
+        scope: CaptureScope::Without("olm.copiedFrom"),
         ..kept(
             "operators.coreos.com/v1alpha1",
             "ClusterServiceVersion",
@@ -230,11 +235,11 @@ pub const KINDS: [Kept; 24] = [
             "status.last24h[].byNode[].byUser[].requestCount",
         ],
     ),
-    Kept { scope: Reach::Named(&GATES), ..kept("v1", "ConfigMap", "configmaps", &["data"]) },
-    Kept { scope: Reach::MetadataOf(&SIGNERS), ..kept("v1", "Secret", "secrets", &[]) },
+    CapturedKind { scope: CaptureScope::Named(&GATES), ..kept("v1", "ConfigMap", "configmaps", &["data"]) },
+    CapturedKind { scope: CaptureScope::MetadataOf(&SIGNERS), ..kept("v1", "Secret", "secrets", &[]) },
 ];
 
-impl Kept {
+impl CapturedKind {
     /// The kind of an object.
     pub fn of(object: &Value) -> Option<&'static Self> {
         let (version, kind) = (text(object, "/apiVersion"), text(object, "/kind"));
@@ -367,7 +372,7 @@ mod tests {
     use super::*;
 
     fn check(object: &Value, expect: Option<&Value>) {
-        let kept = Kept::of(object).expect("a kind of snapshots");
+        let kept = CapturedKind::of(object).expect("a kind of snapshots");
         assert_eq!(kept.trim(object).as_ref(), expect, "{object}");
     }
 

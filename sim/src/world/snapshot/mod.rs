@@ -6,7 +6,7 @@ mod notes;
 mod settle;
 mod to_shape;
 
-pub use keep::{KINDS, Kept, Reach};
+pub use keep::{CaptureScope, CapturedKind, KINDS};
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -18,14 +18,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use thiserror::Error;
 
-use super::graph::UpdateGraph;
+use super::graph::SimGraph;
 use super::json::{name, namespace, selects, text};
 use super::placement::is_windows;
 
 /// A snapshot of a cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Snapshot {
+pub struct SnapshotFile {
     /// Says that this is one: `cluster-snapshot`.
     pub windlass: String,
     /// The format.
@@ -39,12 +39,12 @@ pub struct Snapshot {
     pub unread: Vec<String>,
     /// What the update service offers, if it is to be rehearsed with; else it is made up from the version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub graph: Option<UpdateGraph>,
+    pub graph: Option<SimGraph>,
     /// The objects.
     pub objects: Vec<Value>,
 }
 
-/// What [`Snapshot::windlass`] says.
+/// What [`SnapshotFile::windlass`] says.
 pub const MARK: &str = "cluster-snapshot";
 /// The format of this build.
 pub const FORMAT: u32 = 1;
@@ -96,7 +96,7 @@ pub enum SnapshotError {
     },
 }
 
-impl Snapshot {
+impl SnapshotFile {
     /// An empty snapshot of this moment.
     pub fn new(build: &str, taken: DateTime<Utc>) -> Self {
         let (windlass, build) = (MARK.to_owned(), build.to_owned());
@@ -158,7 +158,7 @@ impl Snapshot {
         for (index, object) in self.objects.iter().enumerate() {
             let key = check_object(index, object)?;
             if let Some(first) = seen.insert(key, index) {
-                return Err(format!("objects[{index}] is a duplicate of objects[{first}]: {}", told(object)));
+                return Err(format!("objects[{index}] is a duplicate of objects[{first}]: {}", describe(object)));
             }
         }
         let replicas = self.objects.iter().filter_map(|object| object["spec"]["replicas"].as_u64());
@@ -251,7 +251,7 @@ fn pool_of<'a>(pools: &[&'a Value], node: &Value) -> Option<&'a str> {
 }
 
 /// An object's kind and name, for people.
-fn told(object: &Value) -> String {
+fn describe(object: &Value) -> String {
     let (kind, ns) = (text(object, "/kind"), namespace(object));
     if ns.is_empty() { format!("{kind} {}", name(object)) } else { format!("{kind} {ns}/{}", name(object)) }
 }
@@ -269,7 +269,7 @@ fn check_object(index: usize, object: &Value) -> Result<(String, String, String)
     let namespace = if namespaced { field("/metadata/namespace", "metadata.namespace")? } else { String::new() };
     let listed = |at: &str, path: &str| match object.pointer(at) {
         None | Some(Value::Object(_)) => Ok(()),
-        Some(_) => Err(format!("objects[{index}] ({}): {path} is not a mapping", told(object))),
+        Some(_) => Err(format!("objects[{index}] ({}): {path} is not a mapping", describe(object))),
     };
     for (at, path) in [("/metadata/labels", "metadata.labels"), ("/metadata/annotations", "metadata.annotations")] {
         listed(at, path)?;
@@ -285,10 +285,10 @@ mod tests {
 
     #[test]
     fn two_halves_read_as_the_whole_does() {
-        let mut snapshot = Snapshot::new("test", DateTime::UNIX_EPOCH);
+        let mut snapshot = SnapshotFile::new("test", DateTime::UNIX_EPOCH);
         snapshot.objects.extend((0..9).map(|number| serde_json::json!({"apiVersion": number, "text": "a\n- apiVersion: 1\n"})));
         let text = serde_saphyr::to_string(&snapshot).unwrap();
-        assert_eq!(Snapshot::parse_in_halves(&text).unwrap().objects, snapshot.objects);
-        assert!(Snapshot::parse_in_halves(&format!("{text}unread: [pods]\n")).is_none());
+        assert_eq!(SnapshotFile::parse_in_halves(&text).unwrap().objects, snapshot.objects);
+        assert!(SnapshotFile::parse_in_halves(&format!("{text}unread: [pods]\n")).is_none());
     }
 }

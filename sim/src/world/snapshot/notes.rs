@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::{Kept, Snapshot, told};
+use super::{CapturedKind, SnapshotFile, describe};
 use crate::world::json::{condition_is, name, text};
 use crate::world::operators::OPERATORS;
 use crate::world::placement::is_windows;
 use crate::world::pools::ROLE;
 
-impl Snapshot {
+impl SnapshotFile {
     /// Everything that a rehearsal will do otherwise than the real cluster, for people; one line each.
     pub fn notes(&self) -> Vec<String> {
         let mut notes: Vec<String> = self.unread.iter().map(|what| unread(what)).collect();
@@ -27,7 +27,8 @@ impl Snapshot {
     }
 
     fn foreign(&self) -> Option<String> {
-        let foreign: BTreeSet<&str> = self.objects.iter().filter(|o| Kept::of(o).is_none()).map(|o| text(o, "/kind")).collect();
+        let foreign: BTreeSet<&str> =
+            self.objects.iter().filter(|o| CapturedKind::of(o).is_none()).map(|o| text(o, "/kind")).collect();
         (!foreign.is_empty()).then(|| format!("kinds that are not simulated are left out: {}", joined(foreign)))
     }
 
@@ -111,7 +112,7 @@ impl Snapshot {
         let (mut lost, mut strange) = (vec![], BTreeMap::<&str, usize>::new());
         for pod in self.of("Pod") {
             if !real.contains(text(pod, "/spec/nodeName")) {
-                lost.push(told(pod));
+                lost.push(describe(pod));
                 continue;
             }
             let owner = text(pod, "/metadata/ownerReferences/0/kind");

@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::{Snapshot, pool_of, rank};
+use super::{SnapshotFile, pool_of, rank};
 use crate::clock::rfc3339;
 use crate::store::resources::{MACHINECONFIGPOOLS, MACHINECONFIGS, NODES};
 use crate::store::{ApiError, Store};
-use crate::world::graph::Release;
-use crate::world::json::{Said, annotate, annotation, condition_is, name, set_condition, text};
+use crate::world::graph::SimRelease;
+use crate::world::json::{ConditionValue, annotate, annotation, condition_is, name, set_condition, text};
 use crate::world::pools::{mco, prepared_for, rendered_object};
 
-impl Snapshot {
+impl SnapshotFile {
     /// Whether the version operator was applying a release.
     pub(super) fn is_updating(&self) -> bool {
         let partial = |v: &Value| text(v, "/status/history/0/state") == "Partial";
@@ -53,10 +53,10 @@ impl Snapshot {
     }
 
     /// Paused pools whose nodes run an older release than the control plane, with that release.
-    fn held_back(&self) -> BTreeMap<String, Release> {
+    fn held_back(&self) -> BTreeMap<String, SimRelease> {
         let nodes = self.nodes_by_pool().into_iter().collect::<BTreeMap<_, _>>();
         let history = self.one("ClusterVersion").and_then(|v| v["status"]["history"].as_array()).into_iter().flatten();
-        let older: Vec<Release> = history.skip(1).map(|entry| Release::unlisted(text(entry, "/version"))).collect();
+        let older: Vec<SimRelease> = history.skip(1).map(|entry| SimRelease::unlisted(text(entry, "/version"))).collect();
         let paused = self.of("MachineConfigPool").filter(|pool| {
             pool["spec"]["paused"] == true && text(pool, "/spec/configuration/name") != text(pool, "/status/configuration/name")
         });
@@ -89,10 +89,10 @@ impl Snapshot {
                 })?;
             }
             store.modify(&MACHINECONFIGPOOLS, None, &pool, |pool| {
-                let waits = Said::new("False", "", format!("Pool is paused; will not update to {target}"));
+                let waits = ConditionValue::new("False", "", format!("Pool is paused; will not update to {target}"));
                 pool["status"]["configuration"] = json!({ "name": config });
                 (pool["status"]["updatedMachineCount"], pool["status"]["readyMachineCount"]) = (json!(0), json!(0));
-                set_condition(pool, "Updated", &Said::no(), self.taken);
+                set_condition(pool, "Updated", &ConditionValue::no(), self.taken);
                 set_condition(pool, "Updating", &waits, self.taken);
             })?;
         }

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::Snapshot;
+use super::SnapshotFile;
 use crate::world::json::{name, text};
-use crate::world::shape::{AddOns, AdminGate, ClusterShape, NetworkPlugin, Objection, PoolShape, Timing};
+use crate::world::shape::{AddOns, AdminGate, ClusterShape, CniPlugin, NotUpgradeableShape, PoolShape, Timing};
 use crate::world::signers::{SIGNERS, TO_KUBELET};
 use crate::world::{config, graph, json};
 
-impl Snapshot {
+impl SnapshotFile {
     /// The shape of a simulated cluster that looks like this.
     pub fn shape(self, seed: u64) -> ClusterShape {
         self.settled().shape_at_rest(seed)
@@ -55,9 +55,9 @@ impl Snapshot {
     }
 
     /// The plugin, as far as its DaemonSet shows it. Kuryr would need its cloud, which no snapshot has.
-    fn network(&self) -> NetworkPlugin {
-        let is_sdn = |set: &Value| (text(set, "/metadata/namespace"), name(set)) == NetworkPlugin::Sdn.daemon_set();
-        if self.of("DaemonSet").any(is_sdn) { NetworkPlugin::Sdn } else { NetworkPlugin::Ovn }
+    fn network(&self) -> CniPlugin {
+        let is_sdn = |set: &Value| (text(set, "/metadata/namespace"), name(set)) == CniPlugin::Sdn.daemon_set();
+        if self.of("DaemonSet").any(is_sdn) { CniPlugin::Sdn } else { CniPlugin::Ovn }
     }
 
     /// Pools whose image is built on the cluster.
@@ -87,16 +87,16 @@ impl Snapshot {
     }
 
     /// What operators object to of their own accord; the simulated ones find out some reasons for themselves.
-    fn objections(&self) -> Vec<Objection> {
+    fn objections(&self) -> Vec<NotUpgradeableShape> {
         let judged = ["operator-lifecycle-manager", "cloud-credential", "kube-apiserver", "machine-config"];
         let others = self.of("ClusterOperator").filter(|o| !judged.contains(&name(o)));
         let objection = |operator: &Value| {
             let conditions = operator["status"]["conditions"].as_array()?;
-            let said = conditions.iter().find(|c| c["type"] == "Upgradeable" && c["status"] == "False")?;
-            Some(Objection {
+            let reported = conditions.iter().find(|c| c["type"] == "Upgradeable" && c["status"] == "False")?;
+            Some(NotUpgradeableShape {
                 operator: name(operator).to_owned(),
-                reason: text(said, "/reason").to_owned(),
-                message: text(said, "/message").to_owned(),
+                reason: text(reported, "/reason").to_owned(),
+                message: text(reported, "/message").to_owned(),
             })
         };
         others.filter_map(objection).collect()

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use windlass_sim::api::Budget;
+use windlass_sim::api::BudgetAllowance;
 use windlass_sim::store::resources::{PDBS, PODS, STATEFULSETS};
 
 use crate::api::rig::{Rig, pod};
@@ -99,7 +99,7 @@ async fn the_owner_says_how_many_pods_there_should_be() -> Result<()> {
         rig.store.create(&PODS, pod)?;
     }
     let pdb = rig.store.create(&PDBS, budget("b", &json!({ "maxUnavailable": 1 })))?;
-    ensure!(Budget::of(&rig.store, &pdb)? == Budget { expected: 5, healthy: 3, desired: 4 });
+    ensure!(BudgetAllowance::of(&rig.store, &pdb)? == BudgetAllowance { expected: 5, healthy: 3, desired: 4 });
     ensure!(evict(&rig, "p0", &json!({})).await?.0 == 429);
     Ok(())
 }

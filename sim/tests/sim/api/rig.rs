@@ -9,7 +9,7 @@ use http::{HeaderMap, Request};
 use http_body_util::{BodyExt, Full};
 use serde_json::{Value, json};
 use windlass_sim::api::{ConnectionLost, SimBody};
-use windlass_sim::store::Resource;
+use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources::NAMESPACES;
 use windlass_sim::{ApiService, FaultScript, SimClock, Store};
 
@@ -90,7 +90,7 @@ impl Rig {
         Ok(Watching { body: reply.into_body(), rest: Vec::new() })
     }
 
-    pub(crate) fn version_of(&self, r: &Resource, ns: Option<&str>, name: &str) -> Result<String> {
+    pub(crate) fn version_of(&self, r: &ResourceType, ns: Option<&str>, name: &str) -> Result<String> {
         let object = self.store.get(r, ns, name).context("the object")?;
         Ok(object["metadata"]["resourceVersion"].as_str().context("a resourceVersion")?.to_owned())
     }

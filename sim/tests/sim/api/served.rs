@@ -16,7 +16,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use windlass_sim::store::resources::{CLUSTERVERSIONS, CONFIGMAPS, NODES};
-use windlass_sim::{ClusterShape, Scenario, Server, Sim, SimClock};
+use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 
 use crate::api::rig::{Rig, node};
 
@@ -55,7 +55,7 @@ async fn the_token_decides_until_the_login_ends() -> Result<()> {
     let rig = Rig::new()?;
     rig.store.create(&NODES, node("n"))?;
     let dir = tempfile::tempdir()?;
-    let server = Server::start(rig.service.clone(), dir.path(), 0).await?;
+    let server = SimServer::start(rig.service.clone(), dir.path(), 0).await?;
     let ours = nodes(server.kubeconfig(), None).await?;
     ensure!(code(&ours).await? == 200);
     ensure!(code(&nodes(server.kubeconfig(), Some("wrong")).await?).await? == 401);
@@ -72,7 +72,7 @@ async fn connections_break_without_a_reply() -> Result<()> {
     let rig = Rig::new()?;
     rig.store.create(&NODES, node("n"))?;
     let dir = tempfile::tempdir()?;
-    let server = Server::start(rig.service.clone(), dir.path(), 0).await?;
+    let server = SimServer::start(rig.service.clone(), dir.path(), 0).await?;
     let ours = nodes(server.kubeconfig(), None).await?;
     ensure!(code(&ours).await? == 200);
     for effect in ["reset_before", "reset_after", "outage"] {

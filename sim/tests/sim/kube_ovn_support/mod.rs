@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta};
 use serde_json::Value;
-use windlass_sim::kube_ovn::{Database, KubeOvn, KubeOvnShape};
-use windlass_sim::store::Resource;
+use windlass_sim::kube_ovn::{KubeOvn, KubeOvnShape, OvnDb};
+use windlass_sim::store::ResourceType;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
 /// The nodes of the control plane, all members.
@@ -34,7 +34,7 @@ pub async fn settle(sim: &Sim, seconds: u64) {
 }
 
 /// What a server says.
-pub async fn status(sim: &Sim, node: &str, database: Database) -> String {
+pub async fn status(sim: &Sim, node: &str, database: OvnDb) -> String {
     central(sim).status(node, database).await.expect("an answer")
 }
 
@@ -44,14 +44,14 @@ pub fn servers(status: &str) -> Vec<&str> {
 }
 
 /// A server's own full id.
-pub async fn id_of(sim: &Sim, node: &str, database: Database) -> String {
+pub async fn id_of(sim: &Sim, node: &str, database: OvnDb) -> String {
     let status = status(sim, node, database).await;
     let line = status.lines().find_map(|line| line.strip_prefix("Server ID: ")).expect("an id");
     line.split(['(', ')']).nth(1).expect("a full id").to_owned()
 }
 
 /// Kicks a server; the answer, or the first line of the error.
-pub async fn kick(sim: &Sim, node: &str, database: Database, id: &str) -> Result<String, String> {
+pub async fn kick(sim: &Sim, node: &str, database: OvnDb, id: &str) -> Result<String, String> {
     let words = ["ovn-appctl", "-t", database.control(), "cluster/kick", database.schema(), id];
     let output = exec(sim, node, &words).await;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -77,7 +77,7 @@ pub async fn exec_in(sim: &Sim, namespace: &str, pod: &str, words: &[&str]) -> w
 }
 
 /// An object that is there.
-pub fn get(sim: &Sim, r: &Resource, ns: Option<&str>, name: &str) -> Value {
+pub fn get(sim: &Sim, r: &ResourceType, ns: Option<&str>, name: &str) -> Value {
     (*sim.store().get(r, ns, name).expect("the object is there")).clone()
 }
 

@@ -2,10 +2,10 @@
 
 use serde_json::json;
 use windlass_sim::Sim;
-use windlass_sim::check::Baseline;
+use windlass_sim::check::ClusterBaseline;
 use windlass_sim::scenario::{When, WorldFault};
-use windlass_sim::shape::NetworkPlugin::{Ovn, Sdn};
-use windlass_sim::snapshot::{KINDS, Snapshot};
+use windlass_sim::shape::CniPlugin::{Ovn, Sdn};
+use windlass_sim::snapshot::{KINDS, SnapshotFile};
 use windlass_sim::store::resources::{self, CLUSTEROPERATORS, EGRESSIPS, HOSTSUBNETS};
 
 use crate::world_network::{CONFIG, OVN, SDN, assert_degraded, delete_namespace, network, set_migration, small};
@@ -53,14 +53,14 @@ async fn each_direction_takes_two_rollouts_and_pods_stay_connected() {
 async fn a_cluster_from_a_snapshot_migrates_and_keeps_the_invariants() {
     for (from, to) in [(Sdn, Ovn), (Ovn, Sdn)] {
         let original = start(small(from, "4.16.21"), vec![]);
-        let mut snapshot = Snapshot::new("test", original.clock().now());
+        let mut snapshot = SnapshotFile::new("test", original.clock().now());
         for kept in KINDS {
             let (group, version) = kept.api_version.split_once('/').unwrap_or(("", kept.api_version));
             let served = resources::find(group, version, kept.plural).expect("a served kind");
             snapshot.objects.extend(original.store().list(served).iter().filter_map(|object| kept.trim(object)));
         }
         let sim = start(snapshot.shape(1), vec![]);
-        let baseline = Baseline::of(&sim);
+        let baseline = ClusterBaseline::of(&sim);
         request(&sim, to.name()).await;
         complete(&sim).await;
         patch(&sim, CONFIG, json!({ "metadata": { "annotations": { ANNOTATION: null } } })).await;

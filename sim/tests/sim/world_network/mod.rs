@@ -13,7 +13,7 @@ use chrono::TimeDelta;
 use http::{Method, Request};
 use http_body_util::Full;
 use serde_json::{Value, json};
-use windlass_sim::shape::{NetworkPlugin, PoolShape};
+use windlass_sim::shape::{CniPlugin, PoolShape};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{
     CLUSTEROPERATORS, DAEMONSETS, EGRESSFIREWALLS, EGRESSIPS, EGRESSNETWORKPOLICIES, HOSTSUBNETS, MACHINECONFIGS, NAMESPACES,
@@ -29,7 +29,7 @@ const OVN: &str = "OVNKubernetes";
 const SDN: &str = "OpenShiftSDN";
 
 /// Three control-plane nodes and two workers, with egress objects.
-fn small(network: NetworkPlugin, version: &str) -> ClusterShape {
+fn small(network: CniPlugin, version: &str) -> ClusterShape {
     let pools = vec![PoolShape::new("worker", 2)];
     ClusterShape { network, pools, egress: true, health_check_minutes: None, ..ClusterShape::default() }.with_version(version)
 }
@@ -51,7 +51,7 @@ async fn configure(sim: &Sim, plugin: &str, settings: Value) {
     pass(sim, 1).await;
 }
 
-async fn delete_namespace(sim: &Sim, plugin: NetworkPlugin) {
+async fn delete_namespace(sim: &Sim, plugin: CniPlugin) {
     send(sim, Method::DELETE, &format!("/api/v1/namespaces/{}", plugin.daemon_set().0), None).await;
     pass(sim, 30).await;
 }
@@ -68,7 +68,7 @@ fn assert_degraded(sim: &Sim, expected: &str, part: &str) {
 
 fn sdn() -> Sim {
     // A health check would replace nodes that take long to boot.
-    start(ClusterShape { network: NetworkPlugin::Sdn, health_check_minutes: None, ..ClusterShape::default() }, vec![])
+    start(ClusterShape { network: CniPlugin::Sdn, health_check_minutes: None, ..ClusterShape::default() }, vec![])
 }
 
 fn network(sim: &Sim) -> Value {
@@ -176,7 +176,7 @@ async fn a_pod_that_starts_on_the_old_plugin_comes_up_after_the_reboot() {
 /// Seen to fail with the feature that is switched off carried over all the same, and with the old objects kept for ever.
 #[tokio::test(start_paused = true)]
 async fn the_operator_carries_egress_features_over_at_the_switch_and_deletes_the_old_ones_at_the_end() {
-    let sim = start(ClusterShape { network: NetworkPlugin::Sdn, egress: true, ..ClusterShape::default() }, vec![]);
+    let sim = start(ClusterShape { network: CniPlugin::Sdn, egress: true, ..ClusterShape::default() }, vec![]);
     let count = |kind| sim.store().list(kind).len();
     assert_eq!([&NETNAMESPACES, &HOSTSUBNETS, &EGRESSNETWORKPOLICIES, &EGRESSIPS, &EGRESSFIREWALLS].map(count), [3, 2, 2, 0, 0]);
     let migration = json!({ "networkType": OVN, "features": { "egressFirewall": false } });

@@ -1,7 +1,7 @@
 //! The offline way back to OpenShift SDN.
 
-use windlass_sim::check::Baseline;
-use windlass_sim::shape::NetworkPlugin::{Ovn, Sdn};
+use windlass_sim::check::ClusterBaseline;
+use windlass_sim::shape::CniPlugin::{Ovn, Sdn};
 use windlass_sim::store::resources::CLUSTEROPERATORS;
 
 use crate::world_network::{SDN, arm, delete_namespace, set_migration, set_type, small};
@@ -10,7 +10,7 @@ use crate::world_support::{condition, get, node, pass, pause, says, start};
 #[tokio::test(start_paused = true)]
 async fn preparing_nodes_first_takes_their_network_and_stalls_the_pools() {
     let sim = start(small(Ovn, "4.16.21"), vec![]);
-    let baseline = Baseline::of(&sim);
+    let baseline = ClusterBaseline::of(&sim);
     for target in [Some(SDN), None] {
         set_migration(&sim, target).await;
         pass(&sim, 180).await;
@@ -25,7 +25,7 @@ async fn preparing_nodes_first_takes_their_network_and_stalls_the_pools() {
 async fn the_vendors_order_keeps_the_invariants() {
     for version in ["4.12.60", "4.16.21"] {
         let sim = start(small(Ovn, version), vec![]);
-        let baseline = Baseline::of(&sim);
+        let baseline = ClusterBaseline::of(&sim);
         let machine_config = || condition(&get(&sim, &CLUSTEROPERATORS, None, "machine-config"), "Degraded");
         for pool in ["master", "worker"] {
             pause(&sim, pool, true).await;

@@ -1,7 +1,7 @@
 //! Which settings the operator refuses, when, and what it fills in.
 
 use serde_json::json;
-use windlass_sim::shape::NetworkPlugin::{Ovn, Sdn};
+use windlass_sim::shape::CniPlugin::{Ovn, Sdn};
 
 use crate::world_network::{CONFIG, OVN, SDN, assert_degraded, configure, network, set_migration, set_type, small};
 use crate::world_support::{pass, patch, start};

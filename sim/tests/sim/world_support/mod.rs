@@ -7,7 +7,7 @@ use http::{Method, Request};
 use http_body_util::{BodyExt, Full};
 use serde_json::{Value, json};
 use windlass_sim::scenario::{Scenario, WorldFault};
-use windlass_sim::store::Resource;
+use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources::{CLUSTERVERSIONS, MACHINECONFIGPOOLS, NODES};
 use windlass_sim::{ClusterShape, Sim, SimClock};
 
@@ -95,7 +95,7 @@ pub fn node(sim: &Sim, name: &str) -> Value {
 }
 
 /// An object that is there.
-pub fn get(sim: &Sim, r: &Resource, ns: Option<&str>, name: &str) -> Value {
+pub fn get(sim: &Sim, r: &ResourceType, ns: Option<&str>, name: &str) -> Value {
     (*sim.store().get(r, ns, name).expect("the object is there")).clone()
 }
 

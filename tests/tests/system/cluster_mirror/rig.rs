@@ -11,7 +11,7 @@ use windlass_cluster::{Cluster, Settings};
 use windlass_engine::replica::{ReplicaCopy, ReplicaError, ReplicaTarget as _};
 use windlass_engine::{Clock, Event, Json, NewEvent, Record, RunId, Timestamp, TokioClock};
 use windlass_sim::api::Verb;
-use windlass_sim::faults::{ApiFault, Effect, Match, When};
+use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::store::resources::SECRETS;
 use windlass_sim::{ClusterShape, FaultScript, Scenario, Sim, SimClock};
 
@@ -71,10 +71,10 @@ impl Scene {
     }
 
     /// What goes wrong with the next so many writes of a kind to Secrets.
-    pub(crate) fn fault(&self, verb: Verb, name: Option<&str>, effect: Effect) {
+    pub(crate) fn fault(&self, verb: Verb, name: Option<&str>, effect: FaultEffect) {
         let on =
             Match { verbs: vec![verb], resource: Some("secrets".to_owned()), name: name.map(str::to_owned), ..Match::default() };
-        let once = When { times: Some(1), ..When::default() };
+        let once = FaultTrigger { times: Some(1), ..FaultTrigger::default() };
         self.sim.faults().add(FaultScript { api: vec![ApiFault { on, when: once, effect }] });
     }
 }

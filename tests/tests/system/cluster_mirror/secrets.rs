@@ -8,7 +8,7 @@ use windlass_activities::rbac::{LEASE, MIRROR};
 use windlass_cluster::replica::{CHUNK_BYTES, MOST_CHUNKS, read_cluster};
 use windlass_engine::replica::{ReplicaContents, ReplicaError, ReplicaTarget as _};
 use windlass_sim::api::Verb;
-use windlass_sim::faults::Effect;
+use windlass_sim::faults::FaultEffect;
 use windlass_sim::store::resources::{LEASES, SECRETS};
 
 use crate::cluster_mirror::rig::{ABOUT, JOURNAL, Scene, chunk, ended, numbered, record, refused, run};
@@ -150,7 +150,7 @@ async fn whoever_writes_beside_another_is_refused_and_reads_again() {
 /// A chunk that was made and never counted: the laptop died between. Seen to fail with it read, and with it left in the way.
 #[tokio::test(start_paused = true)]
 async fn a_chunk_that_does_not_count_is_not_read_and_goes() {
-    for effect in [Effect::ResetBefore, Effect::Status { code: 503, retry_after_seconds: None, applied: false }] {
+    for effect in [FaultEffect::ResetBefore, FaultEffect::Status { code: 503, retry_after_seconds: None, applied: false }] {
         let scene = Scene::new().await;
         let mut mirror = scene.opened().await;
         mirror.put(vec![record(1, 1, 10)]).await.expect("it takes it");
@@ -214,7 +214,7 @@ async fn it_is_written_once_a_second_unless_somebody_waits() {
 async fn a_permission_that_is_missing_is_named_with_what_to_type() {
     let scene = Scene::new().await;
     for (verb, expect) in [(Verb::List, "list"), (Verb::Create, "create")] {
-        scene.fault(verb, None, Effect::Forbidden);
+        scene.fault(verb, None, FaultEffect::Forbidden);
         let error = scene.mirror().open(true).await.expect_err("it may not");
         let expect = format!(
             "permission missing: {expect} secrets in namespace windlass; `windlass rbac WORKFLOW --mirror cluster` prints "

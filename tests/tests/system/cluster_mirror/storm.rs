@@ -7,7 +7,7 @@ use windlass_cluster::replica::read_cluster;
 use windlass_engine::journal::{DiskJournal, Journal as _, JournalOptions};
 use windlass_engine::replica::{Follower, ReplicaState, Selection};
 use windlass_engine::{Clock, RunId, Timestamp, TokioClock};
-use windlass_sim::faults::{ApiFault, Effect, Match, When};
+use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::{FaultScript, Rng};
 use windlass_tests::seeds;
 
@@ -27,15 +27,15 @@ async fn storm(seed: u64) {
     let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from_micros(1_800_000_000_000_000)));
     let mut journal = DiskJournal::open(dir.path(), &clock, JournalOptions::default()).expect("it opens");
     let effects = [
-        Effect::ResetBefore,
-        Effect::ResetAfter,
-        Effect::Status { code: 409, retry_after_seconds: None, applied: false },
-        Effect::Status { code: 504, retry_after_seconds: None, applied: true },
-        Effect::Status { code: 429, retry_after_seconds: Some(1), applied: false },
+        FaultEffect::ResetBefore,
+        FaultEffect::ResetAfter,
+        FaultEffect::Status { code: 409, retry_after_seconds: None, applied: false },
+        FaultEffect::Status { code: 504, retry_after_seconds: None, applied: true },
+        FaultEffect::Status { code: 429, retry_after_seconds: Some(1), applied: false },
     ];
     let faults = effects.map(|effect| ApiFault {
         on: Match { resource: Some("secrets".to_owned()), ..Match::default() },
-        when: When { probability: Some(0.06), ..When::default() },
+        when: FaultTrigger { probability: Some(0.06), ..FaultTrigger::default() },
         effect,
     });
     scene.sim.faults().add(FaultScript { api: faults.to_vec() });

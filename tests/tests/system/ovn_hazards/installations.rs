@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use windlass_activities::ovn::central::SetCentralMembers;
 use windlass_engine::RunEnd;
-use windlass_sim::kube_ovn::{Installer, KubeOvn, KubeOvnShape, Selection};
+use windlass_sim::kube_ovn::{InstallerShape, KubeOvn, KubeOvnShape, MemberSelection};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{DEPLOYMENTS, NODES};
 use windlass_sim::{ClusterShape, Scenario, Sim};
@@ -19,7 +19,7 @@ const SWITCH: &str = "switch-node-label";
 const KICK: &str = "kick-control-plane-2";
 const REPLACE: &str = "ovn-central-replace";
 
-fn selected_by(label: &str, selection: Selection) -> KubeOvnShape {
+fn selected_by(label: &str, selection: MemberSelection) -> KubeOvnShape {
     KubeOvnShape { label: label.to_owned(), selection: Some(selection), monitor_member: 2, ..KubeOvnShape::default() }
 }
 
@@ -71,10 +71,10 @@ fn label(stage: &Stage, node: &str, key: &str, value: &str) {
 #[tokio::test(start_paused = true)]
 async fn members_are_exchanged_without_touching_other_labels() {
     for (label, selection) in [
-        (ROLE, Selection::Affinity),
-        ("kube-ovn/db", Selection::Affinity),
-        (CONTROL_PLANE, Selection::Selector),
-        ("example.com/ovn=db", Selection::Both),
+        (ROLE, MemberSelection::Affinity),
+        ("kube-ovn/db", MemberSelection::Affinity),
+        (CONTROL_PLANE, MemberSelection::Selector),
+        ("example.com/ovn=db", MemberSelection::Both),
     ] {
         for add_first in [false, true] {
             let stage = cluster(REPLACE, selected_by(label, selection)).await;
@@ -101,8 +101,8 @@ async fn members_are_exchanged_without_touching_other_labels() {
 /// upstream: central-helm-values
 #[tokio::test(start_paused = true)]
 async fn a_switch_is_announced_and_approved_before_any_change() {
-    for (installer, value) in [(Installer::Chart, "MASTER_NODES_LABEL"), (Installer::ChartV2, "masterNodesLabels")] {
-        let stage = cluster(REPLACE, KubeOvnShape { installer, ..selected_by(CONTROL_PLANE, Selection::Affinity) }).await;
+    for (installer, value) in [(InstallerShape::Chart, "MASTER_NODES_LABEL"), (InstallerShape::ChartV2, "masterNodesLabels")] {
+        let stage = cluster(REPLACE, KubeOvnShape { installer, ..selected_by(CONTROL_PLANE, MemberSelection::Affinity) }).await;
         let warnings = stage.plan(&exchange(false)).await.expect("a plan").warnings.join("\n");
         start(&stage, &exchange(false), &[KICK]).await;
         assert_eq!((stage.ending(), stage.changes()), (Ending::AtGates(vec![SWITCH.to_owned()]), Vec::new()));
@@ -117,7 +117,7 @@ async fn a_switch_is_announced_and_approved_before_any_change() {
 
 #[tokio::test(start_paused = true)]
 async fn a_selector_that_already_fits_is_kept() {
-    let stage = cluster("ovn-central-remove", selected_by(CONTROL_PLANE, Selection::Selector)).await;
+    let stage = cluster("ovn-central-remove", selected_by(CONTROL_PLANE, MemberSelection::Selector)).await;
     stage.sim.store().delete(&NODES, None, "control-plane-2", &Preconditions::default()).expect("the node");
     settle().await;
     start(&stage, &json!({"node": "172.18.0.5"}), &["kick-172.18.0.5"]).await;
@@ -132,7 +132,7 @@ async fn a_selector_that_already_fits_is_kept() {
 /// Catches: the replacement of the deleted pod lands on a spare node and outlives a member's pod.
 #[tokio::test(start_paused = true)]
 async fn a_hung_member_is_replaced_where_spare_nodes_are_eligible() {
-    let stage = cluster(REPLACE, selected_by(CONTROL_PLANE, Selection::Selector)).await;
+    let stage = cluster(REPLACE, selected_by(CONTROL_PLANE, MemberSelection::Selector)).await;
     label(&stage, "worker-1", CONTROL_PLANE, "");
     ovn(&stage).suspend("control-plane-2", true);
     settle().await;
@@ -157,7 +157,9 @@ async fn namespace_and_directory_are_those_of_the_deployment() {
 /// upstream: controller-per-member
 #[tokio::test(start_paused = true)]
 async fn the_monitor_and_the_install_scripts_controller_follow_the_members() {
-    let stage = cluster(REPLACE, KubeOvnShape { installer: Installer::Script, ..selected_by(ROLE, Selection::Selector) }).await;
+    let stage =
+        cluster(REPLACE, KubeOvnShape { installer: InstallerShape::Script, ..selected_by(ROLE, MemberSelection::Selector) })
+            .await;
     start(&stage, &exchange(false), &[KICK]).await;
     completed(&stage).await;
     let controller = stage.sim.store().get(&DEPLOYMENTS, Some("kube-system"), "kube-ovn-controller").expect("the controller");
@@ -184,7 +186,7 @@ async fn what_is_unreadable_or_would_misplace_a_pod_is_refused() {
         ("worker-1", "kube-ovn/role", "master", "worker-1 would be eligible but not a member"),
         ("worker-0", "kubernetes.io/os", "windows", "worker-0 would be a member but not eligible"),
     ] {
-        let stage = cluster(REPLACE, selected_by(CONTROL_PLANE, Selection::Selector)).await;
+        let stage = cluster(REPLACE, selected_by(CONTROL_PLANE, MemberSelection::Selector)).await;
         label(&stage, node, key, value);
         refused(stage, why).await;
     }

@@ -12,7 +12,7 @@ pub(crate) const BY_INSTALLER: &str = "Created By OpenShift Installer";
 pub(super) const MACHINE_RANGE: &str = "10.0.0.0/16";
 
 /// The machines' part of a cluster.
-pub(crate) struct Ground {
+pub(crate) struct MachineNetwork {
     /// The one router, for the machines' subnet and for Kuryr's.
     pub(crate) router: Router,
     /// The security groups of masters and of workers.
@@ -24,7 +24,7 @@ pub(crate) struct Ground {
 }
 
 /// Lays the ground for these nodes, given with their addresses.
-pub(crate) fn lay(tenant: &mut Tenant<'_>, nodes: &[(String, String)], shape: KuryrShape) -> Ground {
+pub(crate) fn provision(tenant: &mut Tenant<'_>, nodes: &[(String, String)], shape: KuryrShape) -> MachineNetwork {
     let infra = tenant.infra.clone();
     let named = |suffix: &str| format!("{infra}-{suffix}");
     let description = if shape.own_router { "" } else { BY_INSTALLER };
@@ -45,5 +45,5 @@ pub(crate) fn lay(tenant: &mut Tenant<'_>, nodes: &[(String, String)], shape: Ku
         trunks.insert(node.clone(), tenant.trunk(&named(&format!("{node}-trunk")), &port));
         servers.insert(node.clone(), server);
     }
-    Ground { router, groups: [masters, workers], trunks, servers }
+    MachineNetwork { router, groups: [masters, workers], trunks, servers }
 }

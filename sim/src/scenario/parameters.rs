@@ -4,7 +4,7 @@ use super::When;
 
 /// What a fault says of itself, whichever it is.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Terms<'a> {
+pub struct FaultParameters<'a> {
     /// When it begins.
     pub when: When,
     /// How long it lasts; none when it doesn't end by itself.
@@ -19,7 +19,7 @@ pub struct Terms<'a> {
     pub releases: [Option<&'a str>; 2],
 }
 
-impl<'a> Terms<'a> {
+impl<'a> FaultParameters<'a> {
     pub(super) fn of(when: When, minutes: Option<f64>) -> Self {
         Self { when, minutes, ..Self::default() }
     }

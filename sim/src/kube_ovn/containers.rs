@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::disks::Disks;
 use super::objects::CENTRAL;
-use super::{Backend, Database, commands};
+use super::{Backend, OvnDb, commands};
 use crate::clock::SimClock;
 use crate::containers::{Containers, Output};
 use crate::world::json::{label, name, text};
@@ -24,7 +24,7 @@ pub struct Kick {
     /// The node of that pod.
     pub node: String,
     /// The database.
-    pub database: Database,
+    pub database: OvnDb,
     /// The server as it was named; empty for one that was told to leave.
     pub server: String,
     /// What was answered.
@@ -32,14 +32,14 @@ pub struct Kick {
 }
 
 /// The containers, and a book of what cannot be undone.
-pub(crate) struct Rooms {
+pub(crate) struct OvnContainers {
     backend: Arc<dyn Backend>,
     disks: Arc<Disks>,
     clock: SimClock,
     kicks: Arc<Mutex<Vec<Kick>>>,
 }
 
-impl Rooms {
+impl OvnContainers {
     pub(crate) fn new(backend: Arc<dyn Backend>, disks: Arc<Disks>, clock: SimClock) -> Self {
         Self { backend, disks, clock, kicks: Arc::default() }
     }
@@ -63,7 +63,7 @@ impl Rooms {
     }
 }
 
-impl Containers for Rooms {
+impl Containers for OvnContainers {
     fn exec(&self, pod: Arc<Value>, container: String, command: Vec<String>) -> BoxFuture<'static, Option<Output>> {
         let find = |path: &str| self.disks.in_pod(&pod, &container, path);
         let host = if pod["spec"]["hostNetwork"] == true { text(&pod, "/spec/nodeName") } else { name(&pod) };
@@ -108,9 +108,9 @@ impl Containers for Rooms {
 }
 
 /// The database and the server that a command takes out.
-fn kick_of(command: &[String]) -> Option<(Database, String)> {
+fn kick_of(command: &[String]) -> Option<(OvnDb, String)> {
     let at = command.iter().position(|word| matches!(word.as_str(), "cluster/kick" | "cluster/leave"))?;
     let schema = command.get(at + 1)?;
-    let database = Database::BOTH.into_iter().find(|database| database.schema() == schema)?;
+    let database = OvnDb::BOTH.into_iter().find(|database| database.schema() == schema)?;
     Some((database, command.get(at + 2).cloned().unwrap_or_default()))
 }

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::config::namespace;
 use super::shape::PodRequests;
-use super::workloads::{POD_AGE, Workload, deployment_drafts, pod_object, start};
-use super::{Draft, Plan};
+use super::workloads::{POD_AGE, SimWorkload, deployment_drafts, pod_object, start};
+use super::{BuildContext, ObjectDraft};
 use crate::store::resources::{PDBS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, STATEFULSETS};
 
 /// Pods without an owner.
@@ -24,7 +24,7 @@ const UNSYNCED: &str = "reports";
 const VOLUME_SIZE: &str = "50Gi";
 
 /// All of them; the nth of each sort runs on the nth of `nodes`.
-pub(super) fn drafts(plan: &mut Plan<'_>, nodes: &[&String]) -> Vec<Draft> {
+pub(super) fn drafts(plan: &mut BuildContext<'_>, nodes: &[&String]) -> Vec<ObjectDraft> {
     let shape = plan.shape;
     let on = |count: usize| nodes.iter().take(count).map(|n| n.as_str()).enumerate();
     let wanted = [
@@ -35,7 +35,7 @@ pub(super) fn drafts(plan: &mut Plan<'_>, nodes: &[&String]) -> Vec<Draft> {
         (DOUBLE, shape.doubly_guarded),
         (UNSYNCED, shape.add_ons.unsynced_budgets),
     ];
-    let mut all: Vec<Draft> = wanted.iter().filter(|(_, n)| *n > 0).map(|(ns, _)| namespace(ns)).collect();
+    let mut all: Vec<ObjectDraft> = wanted.iter().filter(|(_, n)| *n > 0).map(|(ns, _)| namespace(ns)).collect();
     for (index, node) in on(shape.bare_pods) {
         all.push(bare_pod(plan, index, node));
     }
@@ -58,19 +58,19 @@ pub(super) fn drafts(plan: &mut Plan<'_>, nodes: &[&String]) -> Vec<Draft> {
     all
 }
 
-fn one_replica(ns: &str, name: &str, budget: Option<Value>) -> Workload {
+fn one_replica(ns: &str, name: &str, budget: Option<Value>) -> SimWorkload {
     let (namespace, name, role) = (ns.to_owned(), name.to_owned(), "worker".to_owned());
-    Workload { namespace, name, replicas: 1, role, grace: 20, requests: PodRequests::default(), budget }
+    SimWorkload { namespace, name, replicas: 1, role, grace: 20, requests: PodRequests::default(), budget }
 }
 
-fn bare_pod(plan: &Plan<'_>, index: usize, node: &str) -> Draft {
+fn bare_pod(plan: &BuildContext<'_>, index: usize, node: &str) -> ObjectDraft {
     let mut pod = pod_object(BARE, &format!("one-off-{index}"), &json!({ "app": "one-off" }), "one-off", 30);
     start(&mut pod, node, &plan.ago(POD_AGE));
-    Draft::new(PODS, pod).aged(POD_AGE)
+    ObjectDraft::new(PODS, pod).aged(POD_AGE)
 }
 
 /// A job's pod under a budget that counts by owners; nothing tells how many pods a job should have.
-fn unsynced(plan: &Plan<'_>, index: usize, node: &str) -> [Draft; 2] {
+fn unsynced(plan: &BuildContext<'_>, index: usize, node: &str) -> [ObjectDraft; 2] {
     let (name, labels) = (format!("nightly-{index}"), json!({ "app": format!("nightly-{index}") }));
     let mut pod = pod_object(UNSYNCED, &format!("{name}-4xk2p"), &labels, "nightly", 30);
     pod["metadata"]["ownerReferences"] =
@@ -78,10 +78,10 @@ fn unsynced(plan: &Plan<'_>, index: usize, node: &str) -> [Draft; 2] {
     start(&mut pod, node, &plan.ago(POD_AGE));
     let spec = json!({ "maxUnavailable": 1, "selector": { "matchLabels": labels } });
     let budget = json!({ "metadata": { "name": name, "namespace": UNSYNCED }, "spec": spec });
-    [Draft::new(PODS, pod).aged(POD_AGE), Draft::new(PDBS, budget)]
+    [ObjectDraft::new(PODS, pod).aged(POD_AGE), ObjectDraft::new(PDBS, budget)]
 }
 
-fn pinned(plan: &mut Plan<'_>, index: usize, node: &str) -> Vec<Draft> {
+fn pinned(plan: &mut BuildContext<'_>, index: usize, node: &str) -> Vec<ObjectDraft> {
     let workload = one_replica(PINNED, &format!("press-{index}"), None);
     let mut drafts = deployment_drafts(plan, &workload, &[&node.to_owned()]);
     let selector = json!({ "kubernetes.io/hostname": node });
@@ -94,21 +94,21 @@ fn pinned(plan: &mut Plan<'_>, index: usize, node: &str) -> Vec<Draft> {
     drafts
 }
 
-fn doubly_guarded(plan: &mut Plan<'_>, index: usize, node: &str) -> Vec<Draft> {
+fn doubly_guarded(plan: &mut BuildContext<'_>, index: usize, node: &str) -> Vec<ObjectDraft> {
     let workload =
-        Workload { replicas: 2, ..one_replica(DOUBLE, &format!("vault-{index}"), Some(json!({ "maxUnavailable": 1 }))) };
+        SimWorkload { replicas: 2, ..one_replica(DOUBLE, &format!("vault-{index}"), Some(json!({ "maxUnavailable": 1 }))) };
     let mut drafts = deployment_drafts(plan, &workload, &[&node.to_owned()]);
     let second = drafts.iter().find(|d| d.resource == PDBS).map(|d| {
         let mut object = d.object.clone();
         object["metadata"]["name"] = json!(format!("{}-too", workload.name));
-        Draft::new(PDBS, object)
+        ObjectDraft::new(PDBS, object)
     });
     drafts.extend(second);
     drafts
 }
 
 /// A stateful set of one pod whose volume is a directory of the node.
-fn local_set(plan: &Plan<'_>, index: usize, node: &str) -> Vec<Draft> {
+fn local_set(plan: &BuildContext<'_>, index: usize, node: &str) -> Vec<ObjectDraft> {
     let name = format!("shelf-{index}");
     let labels = json!({ "app": name });
     let claim = format!("data-{name}-0");
@@ -127,16 +127,16 @@ fn local_set(plan: &Plan<'_>, index: usize, node: &str) -> Vec<Draft> {
     });
     start(&mut pod, node, &plan.ago(POD_AGE));
     let mut all = volume(&name, &claim, node);
-    all.push(Draft::new(STATEFULSETS, set));
-    all.push(Draft::new(PODS, pod).owned_by(&STATEFULSETS, LOCAL, &name).aged(POD_AGE));
+    all.push(ObjectDraft::new(STATEFULSETS, set));
+    all.push(ObjectDraft::new(PODS, pod).owned_by(&STATEFULSETS, LOCAL, &name).aged(POD_AGE));
     all
 }
 
-fn volume(name: &str, claim: &str, node: &str) -> Vec<Draft> {
+fn volume(name: &str, claim: &str, node: &str) -> Vec<ObjectDraft> {
     let volume = format!("local-{name}");
     let terms = json!([{ "matchExpressions": [{ "key": "kubernetes.io/hostname", "operator": "In", "values": [node] }] }]);
     vec![
-        Draft::new(
+        ObjectDraft::new(
             PERSISTENTVOLUMES,
             json!({
                 "metadata": { "name": volume },
@@ -147,7 +147,7 @@ fn volume(name: &str, claim: &str, node: &str) -> Vec<Draft> {
                 "status": { "phase": "Bound" },
             }),
         ),
-        Draft::new(
+        ObjectDraft::new(
             PERSISTENTVOLUMECLAIMS,
             json!({
                 "metadata": { "name": claim, "namespace": LOCAL },

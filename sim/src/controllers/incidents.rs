@@ -2,21 +2,21 @@
 
 use serde_json::{Value, json};
 
-use super::Cx;
+use super::ReconcileContext;
 use super::fault_schedule::node_name;
 use super::hosts::{add_taint, remove_taints};
-use crate::kube_ovn::Database;
+use crate::kube_ovn::OvnDb;
 use crate::scenario::{Pressure, WorldFault};
 use crate::store::Preconditions;
 use crate::store::resources::{
     CERTIFICATESIGNINGREQUESTS, DEPLOYMENTS, MACHINES, NAMESPACES, NETWORKS_OPERATOR, NODES, PODS, REPLICASETS,
 };
-use crate::world::json::{Said, annotation, cordoned, name, set_condition, text};
+use crate::world::json::{ConditionValue, annotation, cordoned, name, set_condition, text};
 use crate::world::network::{CLUSTER, Network};
 use crate::world::nodes::MACHINE_API;
 use crate::world::pools::mco;
 use crate::world::shape::PodRequests;
-use crate::world::workloads::{Workload, deployment_objects, pod_of, start};
+use crate::world::workloads::{SimWorkload, deployment_objects, pod_of, start};
 
 /// The namespace of the pods that block drains.
 pub(super) const LEGACY: &str = "legacy";
@@ -25,21 +25,21 @@ pub(super) const LEGACY: &str = "legacy";
 const FINALIZER: &str = "example.com/flush-before-exit";
 
 /// Begins a fault.
-pub(super) fn begin(cx: &mut Cx<'_>, fault: &WorldFault) {
+pub(super) fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
     match fault {
         WorldFault::NodeOff { node, minutes, .. } => {
             let back = minutes.map(|m| cx.now + super::minutes(m));
             cx.shared.lose_power(&node_name(node), cx.now, back);
         }
-        WorldFault::NodePressure { node, of, .. } => press(cx, &node_name(node), *of, true),
+        WorldFault::NodePressure { node, of, .. } => set_pressure(cx, &node_name(node), *of, true),
         WorldFault::SigningRequestPending { node, .. } => request_certificate(cx, &node_name(node)),
         WorldFault::PodStuck { node, .. } => {
             let node = node_name(node);
-            settle_on(cx, &stuck(&node), &node, &[FINALIZER]);
+            pin_workload(cx, &stuck(&node), &node, &[FINALIZER]);
         }
         WorldFault::MachineDeleted { node, .. } => delete_machine(cx, &node_name(node)),
         WorldFault::RiskChanged { from, to, risk, applies, .. } => {
-            cx.shared.republish(|graph| graph.judge_risk(from, to, risk, *applies));
+            cx.shared.republish(|graph| graph.set_risk(from, to, risk, *applies));
         }
         WorldFault::ClockJump { hours, .. } => cx.store.clock().jump(super::minutes(hours * 60.0).num_milliseconds()),
         WorldFault::RaftCut { node, .. }
@@ -69,9 +69,9 @@ pub(super) fn begin(cx: &mut Cx<'_>, fault: &WorldFault) {
 }
 
 /// Ends a fault that lasted its minutes; another actor's work is only done then.
-pub(super) fn end(cx: &mut Cx<'_>, fault: &WorldFault) {
+pub(super) fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
     if let WorldFault::NodePressure { node, of, .. } = fault {
-        press(cx, &node_name(node), *of, false);
+        set_pressure(cx, &node_name(node), *of, false);
     } else if let WorldFault::SigningRequestPending { node, .. } = fault {
         approve(cx, &request_name(&node_name(node)));
     } else if let WorldFault::NodeUncordoned { node, .. } = fault {
@@ -86,14 +86,14 @@ pub(super) fn end(cx: &mut Cx<'_>, fault: &WorldFault) {
         cx.shared.wake("kubelets");
     } else if let WorldFault::PodStuck { node, .. } = fault {
         let prefix = stuck(&node_name(node)).name;
-        for ((_, pod), _) in cx.mirror.pods_in(LEGACY).filter(|((_, pod), _)| pod.starts_with(&prefix)) {
+        for ((_, pod), _) in cx.informer.pods_in(LEGACY).filter(|((_, pod), _)| pod.starts_with(&prefix)) {
             cx.modify(&PODS, Some(LEGACY), pod, |p| p["metadata"]["finalizers"] = json!([]));
         }
     }
 }
 
 /// Disturbs what runs in a node's pod of ovn-central, or leaves it alone again.
-fn disturb(cx: &Cx<'_>, fault: &WorldFault, node: &str, on: bool) {
+fn disturb(cx: &ReconcileContext<'_>, fault: &WorldFault, node: &str, on: bool) {
     let Some(kube_ovn) = &cx.shared.kube_ovn else { return };
     if matches!(fault, WorldFault::RaftCut { .. }) {
         kube_ovn.cut(node, on);
@@ -102,31 +102,31 @@ fn disturb(cx: &Cx<'_>, fault: &WorldFault, node: &str, on: bool) {
     } else if matches!(fault, WorldFault::RaftRejoins { .. }) {
         kube_ovn.rejoin(node);
     } else {
-        for database in Database::BOTH {
+        for database in OvnDb::BOTH {
             kube_ovn.crash(node, database);
         }
     }
 }
 
 /// Whether another actor's moment has come: its node is being drained, or nodes are prepared for another plugin.
-pub(super) fn may_meddle(cx: &Cx<'_>, fault: &WorldFault) -> bool {
+pub(super) fn may_interfere(cx: &ReconcileContext<'_>, fault: &WorldFault) -> bool {
     if matches!(fault, WorldFault::MigrationTakenBack { .. }) {
         return Network::read(cx.store).prepared.is_some();
     }
     let WorldFault::NodeUncordoned { node, .. } = fault else { return false };
-    let Some(object) = cx.mirror.nodes.get(&node_name(node)) else { return false };
-    let (wished, applied) = (annotation(object, &mco("desiredDrain")), annotation(object, &mco("lastAppliedDrain")));
-    cordoned(object) && wished.starts_with("drain-") && wished != applied
+    let Some(object) = cx.informer.nodes.get(&node_name(node)) else { return false };
+    let (desired, applied) = (annotation(object, &mco("desiredDrain")), annotation(object, &mco("lastAppliedDrain")));
+    cordoned(object) && desired.starts_with("drain-") && desired != applied
 }
 
-fn uncordon(cx: &Cx<'_>, node: &str) {
+fn uncordon(cx: &ReconcileContext<'_>, node: &str) {
     cx.modify(&NODES, None, node, |n| {
         n["spec"].as_object_mut().map(|spec| spec.remove("unschedulable"));
         remove_taints(n, "node.kubernetes.io/unschedulable");
     });
 }
 
-fn press(cx: &Cx<'_>, node: &str, of: Pressure, on: bool) {
+fn set_pressure(cx: &ReconcileContext<'_>, node: &str, of: Pressure, on: bool) {
     let (kind, short, long) = match of {
         Pressure::Disk => ("DiskPressure", "KubeletHasDiskPressure", "kubelet has disk pressure"),
         Pressure::Memory => ("MemoryPressure", "KubeletHasInsufficientMemory", "kubelet has insufficient memory available"),
@@ -139,10 +139,10 @@ fn press(cx: &Cx<'_>, node: &str, of: Pressure, on: bool) {
     };
     cx.modify(&NODES, None, node, |n| {
         if on {
-            set_condition(n, kind, &Said::new("True", short, long), cx.now);
+            set_condition(n, kind, &ConditionValue::new("True", short, long), cx.now);
             add_taint(n, taint, "NoSchedule");
         } else {
-            set_condition(n, kind, &Said::new("False", "KubeletHasEnoughAgain", "kubelet has enough again"), cx.now);
+            set_condition(n, kind, &ConditionValue::new("False", "KubeletHasEnoughAgain", "kubelet has enough again"), cx.now);
             remove_taints(n, taint);
         }
     });
@@ -152,7 +152,7 @@ fn request_name(node: &str) -> String {
     format!("csr-{node}")
 }
 
-fn request_certificate(cx: &Cx<'_>, node: &str) {
+fn request_certificate(cx: &ReconcileContext<'_>, node: &str) {
     let user = format!("system:node:{node}");
     let request = json!({
         "metadata": { "name": request_name(node) },
@@ -163,13 +163,13 @@ fn request_certificate(cx: &Cx<'_>, node: &str) {
     cx.create(&CERTIFICATESIGNINGREQUESTS, request);
 }
 
-fn approve(cx: &Cx<'_>, request: &str) {
-    let said = Said::new("True", "ApprovedByAdministrator", "approved by hand");
-    cx.modify(&CERTIFICATESIGNINGREQUESTS, None, request, |r| set_condition(r, "Approved", &said, cx.now));
+fn approve(cx: &ReconcileContext<'_>, request: &str) {
+    let reported = ConditionValue::new("True", "ApprovedByAdministrator", "approved by hand");
+    cx.modify(&CERTIFICATESIGNINGREQUESTS, None, request, |r| set_condition(r, "Approved", &reported, cx.now));
 }
 
-fn stuck(node: &str) -> Workload {
-    Workload {
+fn stuck(node: &str) -> SimWorkload {
+    SimWorkload {
         namespace: LEGACY.into(),
         name: format!("ledger-{node}"),
         replicas: 1,
@@ -180,19 +180,19 @@ fn stuck(node: &str) -> Workload {
     }
 }
 
-fn delete_machine(cx: &mut Cx<'_>, node: &str) {
+fn delete_machine(cx: &mut ReconcileContext<'_>, node: &str) {
     let machines = cx.store.list(&MACHINES);
     let Some(machine) = machines.iter().find(|m| text(m, "/status/nodeRef/name") == node) else { return };
     // A machine that somebody deletes already is not the scenario's.
     let untouched = !machine["metadata"]["deletionTimestamp"].is_string();
     match cx.store.delete(&MACHINES, Some(MACHINE_API), name(machine), &Preconditions::default()) {
-        Ok(_) if untouched => cx.shared.board.note_deleted(name(machine)),
+        Ok(_) if untouched => cx.shared.faults.note_deleted(name(machine)),
         Ok(_) | Err(_) => tracing::debug!(node, "the machine was already gone or being deleted"),
     }
 }
 
 /// Runs a workload of one pod, with these finalizers, on one node and nowhere else; says what the pod is called.
-pub(super) fn settle_on(cx: &Cx<'_>, workload: &Workload, node: &str, finalizers: &[&str]) -> Option<String> {
+pub(super) fn pin_workload(cx: &ReconcileContext<'_>, workload: &SimWorkload, node: &str, finalizers: &[&str]) -> Option<String> {
     let (mut deployment, mut set) = deployment_objects(workload);
     for object in [&mut deployment, &mut set] {
         object["spec"]["template"]["spec"]["nodeSelector"] = json!({ "kubernetes.io/hostname": node });

@@ -5,7 +5,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 /// One request to one service.
-pub(super) struct Question<'a> {
+pub(super) struct ServiceRequest<'a> {
     pub(super) method: &'a Method,
     /// What follows the service's prefix, without slashes.
     pub(super) path: &'a [&'a str],
@@ -20,7 +20,7 @@ pub(super) struct Question<'a> {
     pub(super) now: DateTime<Utc>,
 }
 
-impl Question<'_> {
+impl ServiceRequest<'_> {
     /// The values that the query has for a key.
     pub(super) fn values<'q>(&'q self, key: &'q str) -> impl Iterator<Item = &'q str> {
         self.query.iter().filter(move |(known, _)| known == key).map(|(_, value)| value.as_str())
@@ -34,14 +34,14 @@ impl Question<'_> {
 
 /// What a service answers when it does what it was asked.
 #[derive(Clone, Debug)]
-pub(super) struct Answer {
+pub(super) struct ServiceResponse {
     pub(super) code: u16,
     /// Null for no body.
     pub(super) body: Value,
     pub(super) headers: Vec<(&'static str, String)>,
 }
 
-impl Answer {
+impl ServiceResponse {
     pub(super) fn new(code: u16, body: Value) -> Self {
         Self { code, body, headers: vec![] }
     }
@@ -54,14 +54,14 @@ impl Answer {
 
 /// What a service answers when it does not.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Refusal {
+pub(super) struct ServiceError {
     pub(super) code: u16,
     /// The type of the error, where the service names one.
     pub(super) kind: &'static str,
     pub(super) message: String,
 }
 
-impl Refusal {
+impl ServiceError {
     pub(super) fn new(code: u16, kind: &'static str, message: impl Into<String>) -> Self {
         Self { code, kind, message: message.into() }
     }
@@ -84,14 +84,14 @@ impl Refusal {
 
 /// One of the cloud's services.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Service {
+pub(super) enum CloudApi {
     Identity,
     Network,
     LoadBalancer,
     Compute,
 }
 
-impl Service {
+impl CloudApi {
     pub(super) const ALL: [Self; 4] = [Self::Identity, Self::Network, Self::LoadBalancer, Self::Compute];
 
     /// The first part of its paths.
@@ -105,8 +105,8 @@ impl Service {
     }
 
     /// A refusal as this service words it. What is wrong with a token, the guard before each service says in the words of Keystone.
-    pub(super) fn render(self, refusal: &Refusal) -> Value {
-        let Refusal { code, kind, message } = refusal;
+    pub(super) fn render(self, refusal: &ServiceError) -> Value {
+        let ServiceError { code, kind, message } = refusal;
         if *code == 401 || self == Self::Identity {
             return json!({ "error": { "code": code, "message": message, "title": title(*code) } });
         }

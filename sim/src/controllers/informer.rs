@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::capacity::{Amount, Load};
+use super::capacity::{Amount, NodeLoad};
 use super::node_facts::NodeFacts;
 use crate::store::resources::{NODES, PODS};
-use crate::store::{Change, ChangeKind, Resource, Store};
+use crate::store::{ChangeKind, ResourceType, Store, StoreChange};
 use crate::world::json::{condition_is, has_annotation, name, namespace, text};
 
 /// Changes that are read from the store at a time.
@@ -19,7 +19,7 @@ pub(super) type PodKey = (String, String);
 
 /// A pod, as far as controllers care.
 #[derive(Clone, Debug)]
-pub(super) struct Pod {
+pub(super) struct CachedPod {
     pub(super) object: Arc<Value>,
     pub(super) node: String,
     /// Kind and name of its controller.
@@ -32,7 +32,7 @@ pub(super) struct Pod {
     pub(super) requests: Amount,
 }
 
-impl Pod {
+impl CachedPod {
     fn read(object: &Arc<Value>) -> Self {
         let owner = object.pointer("/metadata/ownerReferences/0");
         Self {
@@ -54,7 +54,7 @@ impl Pod {
 
 /// What changed since the last look.
 #[derive(Debug, Default)]
-pub(super) struct News {
+pub(super) struct ChangeSet {
     tables: BTreeMap<(&'static str, &'static str), BTreeSet<PodKey>>,
     /// Nodes that changed, came or went.
     pub(super) nodes: BTreeSet<String>,
@@ -64,18 +64,18 @@ pub(super) struct News {
     pub(super) owners: BTreeSet<PodKey>,
 }
 
-impl News {
+impl ChangeSet {
     /// Whether an object of this resource changed.
-    pub(super) fn of(&self, r: &Resource) -> bool {
+    pub(super) fn of(&self, r: &ResourceType) -> bool {
         self.tables.contains_key(&(r.group, r.plural))
     }
 
     /// Namespace and name of the objects of this resource that changed.
-    pub(super) fn keys(&self, r: &Resource) -> impl Iterator<Item = &PodKey> {
+    pub(super) fn keys(&self, r: &ResourceType) -> impl Iterator<Item = &PodKey> {
         self.tables.get(&(r.group, r.plural)).into_iter().flatten()
     }
 
-    fn add(&mut self, r: &Resource, object: &Value) {
+    fn add(&mut self, r: &ResourceType, object: &Value) {
         self.tables.entry((r.group, r.plural)).or_default().insert(key(object));
     }
 
@@ -87,97 +87,97 @@ impl News {
 
 /// All nodes and pods.
 #[derive(Debug, Default)]
-pub(super) struct Mirror {
+pub(super) struct Informer {
     revision: u64,
     pub(super) nodes: BTreeMap<String, Arc<Value>>,
     /// The same nodes.
     pub(super) facts: BTreeMap<String, NodeFacts>,
     /// Those of them that are control-plane nodes.
     pub(super) masters: BTreeSet<String>,
-    pods: BTreeMap<PodKey, Pod>,
+    pods: BTreeMap<PodKey, CachedPod>,
     by_node: BTreeMap<String, BTreeSet<PodKey>>,
-    loads: BTreeMap<String, Load>,
+    loads: BTreeMap<String, NodeLoad>,
     by_owner: BTreeMap<PodKey, BTreeSet<PodKey>>,
 }
 
-impl Mirror {
+impl Informer {
     /// A mirror of what is stored now.
     pub(super) fn new(store: &Store) -> Self {
-        let mut mirror = Self::default();
-        mirror.rebuild(store, &mut News::default());
-        mirror
+        let mut informer = Self::default();
+        informer.rebuild(store, &mut ChangeSet::default());
+        informer
     }
 
     /// Takes in what changed, and shows each change to `see`.
-    pub(super) fn catch_up(&mut self, store: &Store, mut see: impl FnMut(&Change)) -> News {
-        let mut news = News::default();
+    pub(super) fn catch_up(&mut self, store: &Store, mut see: impl FnMut(&StoreChange)) -> ChangeSet {
+        let mut change_set = ChangeSet::default();
         loop {
             let Ok(changes) = store.changes_since(self.revision, BATCH) else {
-                self.rebuild(store, &mut news);
-                return news;
+                self.rebuild(store, &mut change_set);
+                return change_set;
             };
-            let Some(last) = changes.last() else { return news };
+            let Some(last) = changes.last() else { return change_set };
             self.revision = last.revision;
             for change in &changes {
                 see(change);
-                self.take(change, &mut news);
+                self.take(change, &mut change_set);
             }
         }
     }
 
     /// The pods of a node.
-    pub(super) fn pods_on(&self, node: &str) -> impl Iterator<Item = (&PodKey, &Pod)> {
+    pub(super) fn pods_on(&self, node: &str) -> impl Iterator<Item = (&PodKey, &CachedPod)> {
         self.pick(self.by_node.get(node))
     }
 
     /// What runs on a node, added up.
-    pub(super) fn load(&self, node: &str) -> Load {
+    pub(super) fn load(&self, node: &str) -> NodeLoad {
         self.loads.get(node).copied().unwrap_or_default()
     }
 
     /// The pods of a replica set.
-    pub(super) fn pods_of(&self, owner: &PodKey) -> impl Iterator<Item = (&PodKey, &Pod)> {
+    pub(super) fn pods_of(&self, owner: &PodKey) -> impl Iterator<Item = (&PodKey, &CachedPod)> {
         self.pick(self.by_owner.get(owner))
     }
 
     /// The pods of a namespace.
-    pub(super) fn pods_in(&self, namespace: &str) -> impl Iterator<Item = (&PodKey, &Pod)> {
+    pub(super) fn pods_in(&self, namespace: &str) -> impl Iterator<Item = (&PodKey, &CachedPod)> {
         let from = (namespace.to_owned(), String::new());
         self.pods.range(from..).take_while(move |(key, _)| key.0 == namespace)
     }
 
     /// The pod of this key.
-    pub(super) fn pod(&self, key: &PodKey) -> Option<&Pod> {
+    pub(super) fn pod(&self, key: &PodKey) -> Option<&CachedPod> {
         self.pods.get(key)
     }
 
-    fn pick<'a>(&'a self, keys: Option<&'a BTreeSet<PodKey>>) -> impl Iterator<Item = (&'a PodKey, &'a Pod)> {
+    fn pick<'a>(&'a self, keys: Option<&'a BTreeSet<PodKey>>) -> impl Iterator<Item = (&'a PodKey, &'a CachedPod)> {
         keys.into_iter().flatten().filter_map(|key| self.pods.get_key_value(key))
     }
 
-    fn rebuild(&mut self, store: &Store, news: &mut News) {
+    fn rebuild(&mut self, store: &Store, change_set: &mut ChangeSet) {
         // The revision is read first: what changes while the lists are read is seen again, and does no harm.
         *self = Self { revision: store.revision(), ..Self::default() };
         for r in crate::store::resources::ALL {
             for object in store.list(r) {
-                news.add(r, &object);
+                change_set.add(r, &object);
             }
         }
         for node in store.list(&NODES) {
-            news.nodes.insert(name(&node).to_owned());
+            change_set.nodes.insert(name(&node).to_owned());
             self.put_node(node);
         }
         for pod in store.list(&PODS) {
-            self.put_pod(&pod, news);
+            self.put_pod(&pod, change_set);
         }
     }
 
-    fn take(&mut self, change: &Change, news: &mut News) {
-        news.add(&change.resource, &change.object);
+    fn take(&mut self, change: &StoreChange, change_set: &mut ChangeSet) {
+        change_set.add(&change.resource, &change.object);
         let gone = change.kind == ChangeKind::Deleted;
         if change.resource == NODES {
             let node = name(&change.object).to_owned();
-            news.nodes.insert(node.clone());
+            change_set.nodes.insert(node.clone());
             if gone {
                 self.nodes.remove(&node);
                 self.facts.remove(&node);
@@ -186,9 +186,9 @@ impl Mirror {
                 self.put_node(change.object.clone());
             }
         } else if change.resource == PODS {
-            self.drop_pod(&key(&change.object), news);
+            self.drop_pod(&key(&change.object), change_set);
             if !gone {
-                self.put_pod(&change.object, news);
+                self.put_pod(&change.object, change_set);
             }
         }
     }
@@ -205,21 +205,21 @@ impl Mirror {
         self.nodes.insert(name, object);
     }
 
-    fn put_pod(&mut self, object: &Arc<Value>, news: &mut News) {
-        let (key, pod) = (key(object), Pod::read(object));
+    fn put_pod(&mut self, object: &Arc<Value>, change_set: &mut ChangeSet) {
+        let (key, pod) = (key(object), CachedPod::read(object));
         self.by_node.entry(pod.node.clone()).or_default().insert(key.clone());
         self.loads.entry(pod.node.clone()).or_default().add(pod.requests);
         if let Some((_, owner)) = &pod.owner {
             let owner = (key.0.clone(), owner.clone());
-            news.owners.insert(owner.clone());
+            change_set.owners.insert(owner.clone());
             self.by_owner.entry(owner).or_default().insert(key.clone());
         }
-        news.pods.insert(key.clone());
+        change_set.pods.insert(key.clone());
         self.pods.insert(key, pod);
     }
 
-    fn drop_pod(&mut self, key: &PodKey, news: &mut News) {
-        news.pods.insert(key.clone());
+    fn drop_pod(&mut self, key: &PodKey, change_set: &mut ChangeSet) {
+        change_set.pods.insert(key.clone());
         let Some(pod) = self.pods.remove(key) else { return };
         if let Some(keys) = self.by_node.get_mut(&pod.node) {
             keys.remove(key);
@@ -232,7 +232,7 @@ impl Mirror {
             if let Some(keys) = self.by_owner.get_mut(&owner) {
                 keys.remove(key);
             }
-            news.owners.insert(owner);
+            change_set.owners.insert(owner);
         }
     }
 }

@@ -46,7 +46,7 @@ fn replayed(journal: &mut DiskJournal) -> Result<u64, JournalError> {
 /// Opens a journal, replays it as far as it goes, adds to it, and says how many events it acknowledged.
 fn inner() {
     let Some(dir) = std::env::var_os(LIMITED) else { return };
-    let said = || -> Result<u64, JournalError> {
+    let reported = || -> Result<u64, JournalError> {
         let mut journal = open(Path::new(&dir))?;
         let before = replayed(&mut journal)?;
         for seq in before + 1..=before + 40 {
@@ -56,7 +56,7 @@ fn inner() {
         Box::new(journal).close()?;
         Ok(before + 40)
     }();
-    match said {
+    match reported {
         Ok(count) => println!("acknowledged {count}"),
         Err(error) => println!("refused: {error}"),
     }
@@ -76,8 +76,12 @@ fn a_store_that_cannot_be_written_is_done_without() {
     let dir = root.path().join("journal");
     for opening in 1..=3 {
         let output = limited("-f 32", "writes_forty_events", &dir);
-        let said = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(said.contains(&format!("acknowledged {}", opening * 40)), "{said}{}", String::from_utf8_lossy(&output.stderr));
+        let reported = String::from_utf8_lossy(&output.stdout).into_owned();
+        assert!(
+            reported.contains(&format!("acknowledged {}", opening * 40)),
+            "{reported}{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
     }
     let mut journal = open(&dir).unwrap();
     assert_eq!(replayed(&mut journal).unwrap(), 120);
@@ -94,12 +98,12 @@ fn a_process_without_file_handles_refuses_or_goes_on_and_loses_nothing() {
     let (mut acknowledged, mut refused) = (0, 0);
     for handles in (5..26).step_by(2) {
         let output = limited(&format!("-n {handles}"), "writes_forty_events", &dir);
-        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        if said.contains(&format!("acknowledged {}", acknowledged + 40)) {
+        let reported = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        if reported.contains(&format!("acknowledged {}", acknowledged + 40)) {
             acknowledged += 40;
         } else {
-            assert!(said.contains("open files") || said.contains("open shared object"), "{handles} handles: {said}");
-            assert!(!said.contains("panicked at engine"), "{handles} handles: {said}");
+            assert!(reported.contains("open files") || reported.contains("open shared object"), "{handles} handles: {reported}");
+            assert!(!reported.contains("panicked at engine"), "{handles} handles: {reported}");
             refused += 1;
             assert!(readable(&dir) >= acknowledged, "{handles} handles");
             acknowledged = readable(&dir);

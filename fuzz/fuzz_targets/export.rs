@@ -8,4 +8,4 @@ use windlass_tests::readers::export;
 #[global_allocator]
 static MEMORY: PeakAlloc = PeakAlloc;
 
-fuzz_target!(|bytes: &[u8]| export::judge(bytes).unwrap_or_else(|why| panic!("{why}")));
+fuzz_target!(|bytes: &[u8]| export::verify(bytes).unwrap_or_else(|why| panic!("{why}")));

@@ -10,4 +10,4 @@ use windlass_tests::readers::log;
 #[global_allocator]
 static MEMORY: PeakAlloc = PeakAlloc;
 
-fuzz_target!(|bytes: &[u8]| log::judge(bytes).unwrap_or_else(|why| panic!("{why}")));
+fuzz_target!(|bytes: &[u8]| log::verify(bytes).unwrap_or_else(|why| panic!("{why}")));

@@ -8,4 +8,4 @@ use windlass_tests::readers::plan;
 #[global_allocator]
 static MEMORY: PeakAlloc = PeakAlloc;
 
-fuzz_target!(|bytes: &[u8]| plan::judge(bytes).unwrap_or_else(|why| panic!("{why}")));
+fuzz_target!(|bytes: &[u8]| plan::verify(bytes).unwrap_or_else(|why| panic!("{why}")));

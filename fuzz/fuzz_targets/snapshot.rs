@@ -8,4 +8,4 @@ use windlass_tests::readers::cluster;
 #[global_allocator]
 static MEMORY: PeakAlloc = PeakAlloc;
 
-fuzz_target!(|bytes: &[u8]| cluster::judge_snapshot(bytes).unwrap_or_else(|why| panic!("{why}")));
+fuzz_target!(|bytes: &[u8]| cluster::verify_snapshot(bytes).unwrap_or_else(|why| panic!("{why}")));

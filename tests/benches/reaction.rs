@@ -67,7 +67,7 @@ impl Activity for Arrive {
     }
 
     async fn run(self, cx: ActivityContext<Self::World>) -> Result<(), ActivityError> {
-        cx.world().send(Instant::now()).map_err(|e| ActivityError::permanent("nobody-measures", e.to_string()))
+        cx.world().send(Instant::now()).map_err(|e| ActivityError::permanent("no-receiver", e.to_string()))
     }
 }
 

@@ -16,22 +16,22 @@ use windlass_engine::{
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultInjector, FaultScript, FaultTrigger, Match};
 use windlass_sim::shape::{CcoMode, CredentialsShape};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{Stage, on_paused_time};
+use windlass_tests::{TestCluster, on_paused_time};
 
 /// A run on its way into the corpus.
-struct Take<'a> {
-    stage: Stage,
+struct Recording<'a> {
+    test_cluster: TestCluster,
     dir: &'a Path,
 }
 
 /// Tells when an activity of that name begins for the nth time.
-struct TellAt {
+struct SendAt {
     activity: &'static str,
     left: std::sync::atomic::AtomicUsize,
     reached: Notify,
 }
 
-impl AttemptHook for TellAt {
+impl AttemptHook for SendAt {
     fn before(&self, info: &AttemptInfo) -> Before {
         if info.activity == self.activity && self.left.fetch_sub(1, std::sync::atomic::Ordering::Relaxed) == 1 {
             self.reached.notify_one();
@@ -54,40 +54,40 @@ impl AttemptHook for GoneAtRequest {
     }
 }
 
-impl<'a> Take<'a> {
+impl<'a> Recording<'a> {
     fn new(dir: &'a Path, workflow: &'static str, shape: ClusterShape) -> Self {
-        Self { stage: Stage::new(workflow, shape, Scenario::default()), dir }
+        Self { test_cluster: TestCluster::new(workflow, shape, Scenario::default()), dir }
     }
 
     fn open(&self) -> anyhow::Result<DiskJournal> {
-        Ok(DiskJournal::open(self.dir, self.stage.clock(), JournalOptions::default())?)
+        Ok(DiskJournal::open(self.dir, self.test_cluster.clock(), JournalOptions::default())?)
     }
 
     async fn start(&self, input: &Value, approvals: &[&str], until: Option<(&'static str, usize)>) -> anyhow::Result<()> {
         let approvals: Vec<String> = approvals.iter().map(|gate| (*gate).to_owned()).collect();
-        let first = self.stage.creation(input, &approvals)?;
+        let first = self.test_cluster.creation(input, &approvals)?;
         self.drive(Some(first), until).await
     }
 
     /// Drives the run as far as it goes, or drops the worker where an activity begins.
     async fn drive(&self, first: Option<Request>, until: Option<(&'static str, usize)>) -> anyhow::Result<()> {
         let (activity, nth) = until.unwrap_or(("", usize::MAX));
-        let hook = Arc::new(TellAt { activity, left: nth.into(), reached: Notify::new() });
+        let hook = Arc::new(SendAt { activity, left: nth.into(), reached: Notify::new() });
         tokio::select! {
-            driven = self.stage.drive(Box::new(self.open()?), first, Some(hook.clone())) => driven,
+            driven = self.test_cluster.drive(Box::new(self.open()?), first, Some(hook.clone())) => driven,
             () = hook.reached.notified() => Ok(()),
         }
     }
 
     /// Tells the run something while no worker drives it.
     async fn send(&self, what: Action) -> anyhow::Result<()> {
-        let client = kube::Client::new(self.stage.sim.service(), "default");
-        let cluster = Cluster::from_client(client, Settings::simulated(self.stage.clock().clone())).await?;
+        let client = kube::Client::new(self.test_cluster.sim.service(), "default");
+        let cluster = Cluster::from_client(client, Settings::simulated(self.test_cluster.clock().clone())).await?;
         let registry = windlass_workflows::register(Registry::new(), &Arc::new(cluster));
         let (by, reason) = ("ana@bastion".to_owned(), Some("as agreed".to_owned()));
-        let request = Request { run: self.stage.run_id(), by, reason, what };
+        let request = Request { run: self.test_cluster.run_id(), by, reason, what };
         let mut journal = self.open()?;
-        record_offline_with(&mut journal, &registry, &request, self.stage.clock().now())?.context("it is refused")?;
+        record_offline_with(&mut journal, &registry, &request, self.test_cluster.clock().now())?.context("it is refused")?;
         Ok(Box::new(journal).close()?)
     }
 
@@ -116,7 +116,7 @@ fn input() -> Value {
 const GATES: [&str; 4] = ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"];
 
 async fn overrides(dir: &Path) -> anyhow::Result<()> {
-    let take = Take::new(dir, "eus-update", ClusterShape::default());
+    let take = Recording::new(dir, "eus-update", ClusterShape::default());
     take.start(&input(), &GATES, Some(("await-control-plane", 1))).await?;
     let step = take.step("await-control-plane")?;
     take.send(Action::Pause).await?;
@@ -134,7 +134,7 @@ async fn overrides(dir: &Path) -> anyhow::Result<()> {
 }
 
 async fn cancelled(dir: &Path) -> anyhow::Result<()> {
-    let take = Take::new(dir, "eus-update", ClusterShape::default());
+    let take = Recording::new(dir, "eus-update", ClusterShape::default());
     take.start(&input(), &GATES, Some(("await-control-plane", 1))).await?;
     take.send(Action::Cancel).await?;
     take.drive(None, None).await?;
@@ -142,7 +142,7 @@ async fn cancelled(dir: &Path) -> anyhow::Result<()> {
 }
 
 async fn rejected(dir: &Path) -> anyhow::Result<()> {
-    let take = Take::new(dir, "eus-update", ClusterShape::default());
+    let take = Recording::new(dir, "eus-update", ClusterShape::default());
     take.start(&input(), &GATES[..2], None).await?;
     take.ends_with(|event| matches!(event, Event::GateOpened { .. }))?;
     let state = OpenRun::fold(&take.history()?).context("the run is on record")?;
@@ -153,22 +153,22 @@ async fn rejected(dir: &Path) -> anyhow::Result<()> {
 }
 
 async fn half_way(dir: &Path) -> anyhow::Result<()> {
-    let take = Take::new(dir, "eus-update", ClusterShape::default());
+    let take = Recording::new(dir, "eus-update", ClusterShape::default());
     take.start(&input(), &GATES, Some(("await-control-plane", 2))).await
 }
 
 async fn in_doubt(dir: &Path) -> anyhow::Result<()> {
-    let take = Take::new(dir, "eus-update", ClusterShape::default());
-    let first = take.stage.creation(&input(), &GATES.map(str::to_owned))?;
-    let hook = Arc::new(GoneAtRequest(take.stage.sim.faults().clone()));
-    take.stage.drive(Box::new(take.open()?), Some(first), Some(hook)).await?;
+    let take = Recording::new(dir, "eus-update", ClusterShape::default());
+    let first = take.test_cluster.creation(&input(), &GATES.map(str::to_owned))?;
+    let hook = Arc::new(GoneAtRequest(take.test_cluster.sim.faults().clone()));
+    take.test_cluster.drive(Box::new(take.open()?), Some(first), Some(hook)).await?;
     take.ends_with(|event| matches!(event, Event::RunParked { why: ParkReason::InDoubt { .. } }))
 }
 
 async fn adopted(dir: &Path) -> anyhow::Result<()> {
-    let take = Take::new(dir, "eus-update", ClusterShape::default());
+    let take = Recording::new(dir, "eus-update", ClusterShape::default());
     take.start(&input(), &GATES, Some(("await-control-plane", 2))).await?;
-    let (run, seq, at) = (take.stage.run_id(), take.history()?.len() as u64 + 1, take.stage.clock().now());
+    let (run, seq, at) = (take.test_cluster.run_id(), take.history()?.len() as u64 + 1, take.test_cluster.clock().now());
     let event = Event::RunAdopted {
         from: "the mirror in the cluster".to_owned(),
         host: "bastion-2".to_owned(),
@@ -183,7 +183,7 @@ async fn adopted(dir: &Path) -> anyhow::Result<()> {
 }
 
 async fn drill(dir: &Path) -> anyhow::Result<()> {
-    let take = Take::new(dir, "canary-drill", ClusterShape::default());
+    let take = Recording::new(dir, "canary-drill", ClusterShape::default());
     let waves = json!([{"name": "canary", "select": {"percent": 10}}]);
     take.start(&json!({"spec": {"pool": "worker", "soak_minutes": 5, "waves": waves}}), &[], None).await?;
     take.ends_with(|event| matches!(event, Event::RunCompleted { .. }))
@@ -191,7 +191,7 @@ async fn drill(dir: &Path) -> anyhow::Result<()> {
 
 async fn credentials(dir: &Path) -> anyhow::Result<()> {
     let credentials = CredentialsShape { mode: CcoMode::Manual, root_secret: false, ..CredentialsShape::default() };
-    let take = Take::new(dir, "eus-update", ClusterShape { credentials, ..ClusterShape::default() });
+    let take = Recording::new(dir, "eus-update", ClusterShape { credentials, ..ClusterShape::default() });
     let mut input = input();
     input["terms"] = json!({"credentials": {}});
     take.start(&input, &GATES, None).await?;

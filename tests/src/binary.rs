@@ -33,12 +33,12 @@ fn build() {
         build.arg("--release");
     }
     let mut build = build.spawn().expect("cargo runs");
-    let begun = Instant::now();
+    let started = Instant::now();
     let status = loop {
         if let Some(status) = build.try_wait().expect("a child can be asked") {
             break status;
         }
-        if begun.elapsed() > LONGEST_BUILD {
+        if started.elapsed() > LONGEST_BUILD {
             build.kill().expect("a running child can be killed");
             build.wait().expect("a child that was killed ends");
             panic!("the command was not built within {LONGEST_BUILD:?}: does another build hold the target directory?");

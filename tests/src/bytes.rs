@@ -11,7 +11,7 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
 /// How hard a reader is attacked.
 #[derive(Clone, Copy, Debug)]
-pub struct Storm {
+pub struct FuzzBudget {
     /// How many cases are tried in an ordinary run.
     pub cases: u32,
     /// The largest input.
@@ -23,7 +23,7 @@ pub struct Storm {
 /// # Panics
 /// When a case fails: with the smallest input that was found, and with what repeats it.
 #[expect(clippy::panic, reason = "the helper of a test fails as the test does")]
-pub fn withstand(name: &str, storm: Storm, seeds: &[Vec<u8>], reader: impl Fn(&[u8]) -> Result<(), String>) {
+pub fn fuzz_reader(name: &str, storm: FuzzBudget, seeds: &[Vec<u8>], reader: impl Fn(&[u8]) -> Result<(), String>) {
     assert!(!seeds.is_empty(), "{name}: without a valid input nothing beyond the first check is reached");
     for seed in seeds {
         reader(seed).unwrap_or_else(|why| panic!("{name}: a valid input: {why}"));
@@ -58,7 +58,7 @@ fn number(variable: &str) -> Option<u64> {
 
 /// One change of an input; places are shares of its length, so that they stay valid while a failure is made smaller.
 #[derive(Clone, Debug)]
-enum Edit {
+enum Mutation {
     Flip {
         at: u16,
         bit: u8,
@@ -108,7 +108,7 @@ const TOKENS: [&str; 14] = [
     "&a [*a,*a]",
 ];
 
-fn edit(seeds: &[Vec<u8>]) -> impl Strategy<Value = Edit> + use<> {
+fn edit(seeds: &[Vec<u8>]) -> impl Strategy<Value = Mutation> + use<> {
     let parts: Vec<Vec<u8>> = seeds.iter().flat_map(|seed| seed.chunks(97).take(40).map(<[u8]>::to_vec)).collect();
     let extremes = prop_oneof![
         Just(0_u64),
@@ -127,17 +127,17 @@ fn edit(seeds: &[Vec<u8>]) -> impl Strategy<Value = Edit> + use<> {
         (prop::sample::select(&b"[{(\"- "[..]), 1_usize..3_000).prop_map(|(byte, count)| vec![byte; count]),
     ];
     prop_oneof![
-        4 => (any::<u16>(), 0_u8..8).prop_map(|(at, bit)| Edit::Flip { at, bit }),
-        2 => (any::<u16>(), any::<u8>()).prop_map(|(at, byte)| Edit::Set { at, byte }),
-        2 => (any::<u16>(), prop::sample::select(&[2_u8, 4, 8][..]), extremes).prop_map(|(at, width, value)| Edit::Number { at, width, value }),
-        2 => (any::<u16>(), 1_u16..2_000).prop_map(|(at, length)| Edit::Remove { at, length }),
-        2 => (any::<u16>(), 1_u16..2_000).prop_map(|(at, length)| Edit::Double { at, length }),
-        4 => (any::<u16>(), inserted).prop_map(|(at, bytes)| Edit::Insert { at, bytes }),
-        1 => any::<u16>().prop_map(|at| Edit::Cut { at }),
+        4 => (any::<u16>(), 0_u8..8).prop_map(|(at, bit)| Mutation::Flip { at, bit }),
+        2 => (any::<u16>(), any::<u8>()).prop_map(|(at, byte)| Mutation::Set { at, byte }),
+        2 => (any::<u16>(), prop::sample::select(&[2_u8, 4, 8][..]), extremes).prop_map(|(at, width, value)| Mutation::Number { at, width, value }),
+        2 => (any::<u16>(), 1_u16..2_000).prop_map(|(at, length)| Mutation::Remove { at, length }),
+        2 => (any::<u16>(), 1_u16..2_000).prop_map(|(at, length)| Mutation::Double { at, length }),
+        4 => (any::<u16>(), inserted).prop_map(|(at, bytes)| Mutation::Insert { at, bytes }),
+        1 => any::<u16>().prop_map(|at| Mutation::Cut { at }),
     ]
 }
 
-impl Edit {
+impl Mutation {
     fn make(&self, input: &mut Vec<u8>) {
         let place = |at: u16| usize::from(at) * input.len() / usize::from(u16::MAX);
         let span = |at: u16, length: u16| {

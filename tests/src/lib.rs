@@ -2,26 +2,26 @@
 
 mod binary;
 mod bytes;
+mod cli_harness;
 pub mod clusters;
 pub mod migration;
+pub mod ovn_harness;
 mod proof;
 pub mod raft;
 pub mod readers;
 pub mod real;
-mod rig;
-pub mod scene;
 #[path = "../../engine/tests/engine/support/seeds.rs"]
 mod seeds;
 pub mod shim;
 pub mod sshd;
-mod stage;
+mod test_cluster;
 
 pub use binary::windlass;
-pub use bytes::{Storm, withstand};
+pub use bytes::{FuzzBudget, fuzz_reader};
+pub use cli_harness::{CliHarness, TIMEOUT, kill_after, serve};
 pub use proof::{
-    Around, Proof, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply, on_paused_time,
+    Hooks, Proof, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply, on_paused_time,
     repeat_every_activity,
 };
-pub use rig::{LONGEST, Rig, kill_after, serve};
 pub use seeds::{Seeds, seeds, soaking};
-pub use stage::{Ending, Stage, cloud_access};
+pub use test_cluster::{RunOutcome, SimulatedTime, TestCluster, cloud_access};

@@ -14,9 +14,9 @@ use windlass_sim::store::resources::{
 };
 use windlass_sim::{ClusterShape, Scenario, Sim};
 
-use crate::proof::{Around, Proof, on_paused_time};
+use crate::proof::{Hooks, Proof, on_paused_time};
 use crate::seeds::soaking;
-use crate::stage::{Ending, Stage};
+use crate::test_cluster::{RunOutcome, TestCluster};
 
 /// Where the cluster's network is served.
 pub const CONFIG: &str = "/apis/config.openshift.io/v1/networks/cluster";
@@ -35,7 +35,11 @@ pub fn to_ovn() -> Proof {
         input: json!({"settings": {"mtu": 8800}, "features": {"multicast": false}}),
         approvals: ["etcd-backup", "prepare-nodes", "switch-network"].map(str::to_owned).to_vec(),
         shape: shape.with_nodes("3+2").expect("a shape"),
-        around: Around { after: |stage| async { migrated(stage) }.boxed_local(), effect: lasting, ..Around::default() },
+        hooks: Hooks {
+            after: |cluster| async { assert_migrated(cluster) }.boxed_local(),
+            effect: normalize_write,
+            ..Hooks::default()
+        },
     }
 }
 
@@ -44,10 +48,13 @@ pub fn to_ovn() -> Proof {
 /// # Panics
 /// Never: the shape is a good one.
 pub fn to_sdn() -> Proof {
-    let around =
-        Around { after: |stage| async { migrated_to_sdn(&stage.sim) }.boxed_local(), effect: lasting, ..Around::default() };
+    let hooks = Hooks {
+        after: |cluster| async { assert_migrated_to_sdn(&cluster.sim) }.boxed_local(),
+        effect: normalize_write,
+        ..Hooks::default()
+    };
     let shape = ClusterShape { egress: true, ..ClusterShape::default() }.with_nodes("3+2").expect("a shape");
-    Proof { workflow: "ovn-to-sdn", input: json!({}), shape, around, ..to_ovn() }
+    Proof { workflow: "ovn-to-sdn", input: json!({}), shape, hooks, ..to_ovn() }
 }
 
 /// Five nodes on Kuryr with a router of its own, to be migrated to OVN-Kubernetes.
@@ -61,13 +68,13 @@ pub fn from_kuryr() -> Proof {
     // Until then it does what a migration from OpenShift SDN does.
     let since = (!soaking()).then_some("end-network-migration");
     // Which pods there are when finalizers go depends on the hour.
-    let effect = |effect: &str| lasting(effect).filter(|effect| !effect.contains("/metadata/finalizers/"));
+    let effect = |effect: &str| normalize_write(effect).filter(|effect| !effect.contains("/metadata/finalizers/"));
     Proof {
         workflow: "kuryr-to-ovn",
         input: json!({"cloud": "openstack"}),
         approvals: ["etcd-backup", "prepare-nodes", "switch-network", "clean-up-kuryr"].map(str::to_owned).to_vec(),
         shape: shape.with_nodes("3+2").expect("a shape"),
-        around: Around { after: |stage| async { off_kuryr(stage) }.boxed_local(), effect, since, ..Around::default() },
+        hooks: Hooks { after: |cluster| async { assert_off_kuryr(cluster) }.boxed_local(), effect, since, ..Hooks::default() },
     }
 }
 
@@ -76,11 +83,11 @@ pub fn from_kuryr() -> Proof {
 pub fn live(mut proof: Proof) -> Proof {
     proof.input = json!({"live": true});
     proof.approvals = ["etcd-backup", "start-live-migration"].map(str::to_owned).to_vec();
-    proof.around.after = if proof.workflow == "sdn-to-ovn" {
+    proof.hooks.after = if proof.workflow == "sdn-to-ovn" {
         proof.input["settings"] = json!({"geneve_port": 6082});
-        |stage| async { runs_on(&stage.sim, CniPlugin::Ovn) }.boxed_local()
+        |cluster| async { assert_runs_on(&cluster.sim, CniPlugin::Ovn) }.boxed_local()
     } else {
-        |stage| async { runs_on(&stage.sim, CniPlugin::Sdn) }.boxed_local()
+        |cluster| async { assert_runs_on(&cluster.sim, CniPlugin::Sdn) }.boxed_local()
     };
     proof
 }
@@ -89,7 +96,7 @@ pub fn live(mut proof: Proof) -> Proof {
 #[must_use]
 pub fn by_ssh(mut proof: Proof) -> Proof {
     proof.input["reboot_by"] = json!({"ssh": {"user": "core"}});
-    proof.around.since = (!soaking()).then_some("read-boots");
+    proof.hooks.since = (!soaking()).then_some("read-boots");
     proof
 }
 
@@ -102,7 +109,7 @@ pub fn by_openstack(mut proof: Proof) -> Proof {
 }
 
 /// A host may be told to reboot more than once; what counts is how often it does.
-fn lasting(effect: &str) -> Option<String> {
+fn normalize_write(effect: &str) -> Option<String> {
     (!effect.contains("/exec?") && !effect.contains("/sim/hosts/")).then(|| effect.to_owned())
 }
 
@@ -110,7 +117,7 @@ fn lasting(effect: &str) -> Option<String> {
 ///
 /// # Panics
 /// If one did otherwise.
-pub fn each_rebooted(sim: &Sim, times: usize, what: &str) {
+pub fn assert_each_rebooted(sim: &Sim, times: usize, what: &str) {
     for (node, found) in sim.reboot_counts() {
         assert_eq!(found, times, "{what}: {node} rebooted {found} times");
     }
@@ -120,16 +127,16 @@ pub fn each_rebooted(sim: &Sim, times: usize, what: &str) {
 ///
 /// # Panics
 /// If it is not.
-pub fn migrated(stage: &Stage) {
-    migrated_to_ovn(&stage.sim);
+pub fn assert_migrated(cluster: &TestCluster) {
+    assert_migrated_to_ovn(&cluster.sim);
 }
 
-/// As [`migrated`].
+/// As [`assert_migrated`].
 ///
 /// # Panics
 /// If it is not.
-pub fn migrated_to_ovn(sim: &Sim) {
-    runs_on(sim, CniPlugin::Ovn);
+pub fn assert_migrated_to_ovn(sim: &Sim) {
+    assert_runs_on(sim, CniPlugin::Ovn);
     let operator = sim.store().get(&NETWORKS_OPERATOR, None, "cluster").expect("it is there");
     assert_eq!(operator["spec"]["defaultNetwork"]["ovnKubernetesConfig"]["mtu"], 8800);
 }
@@ -138,18 +145,18 @@ pub fn migrated_to_ovn(sim: &Sim) {
 ///
 /// # Panics
 /// If it is not.
-pub fn migrated_to_sdn(sim: &Sim) {
-    runs_on(sim, CniPlugin::Sdn);
+pub fn assert_migrated_to_sdn(sim: &Sim) {
+    assert_runs_on(sim, CniPlugin::Sdn);
 }
 
 /// The cluster has come to one plugin with two reboots of each node, and nothing is left of the other or of the migration.
-fn runs_on(sim: &Sim, plugin: CniPlugin) {
+fn assert_runs_on(sim: &Sim, plugin: CniPlugin) {
     let sdn = ("OpenShiftSDN", "openshiftSDNConfig", "openshift-sdn", "sdn");
     let ovn = ("OVNKubernetes", "ovnKubernetesConfig", "openshift-ovn-kubernetes", "ovnkube-node");
     let ((name, _, namespace, daemons), (_, old_settings, old_namespace, _)) =
         if plugin == CniPlugin::Sdn { (sdn, ovn) } else { (ovn, sdn) };
     let store = sim.store();
-    each_rebooted(sim, 2, "migrated");
+    assert_each_rebooted(sim, 2, "migrated");
     let config = store.get(&NETWORKS_CONFIG, None, "cluster").expect("it is there");
     assert_eq!(config["status"]["networkType"], name);
     assert!(config["status"]["migration"].is_null(), "{config}");
@@ -163,24 +170,24 @@ fn runs_on(sim: &Sim, plugin: CniPlugin) {
 }
 
 /// A stage for the proof's workflow and cluster.
-pub fn stage_of(proof: &Proof) -> Stage {
-    Stage::new(proof.workflow, proof.shape.clone(), Scenario::default())
+pub fn cluster_for(proof: &Proof) -> TestCluster {
+    TestCluster::new(proof.workflow, proof.shape.clone(), Scenario::default())
 }
 
 /// Applies a merge patch as a person would with `oc patch`.
 ///
 /// # Panics
 /// If the cluster refuses it.
-pub async fn patch_by_hand(stage: &Stage, url: &str, patch: Value) {
+pub async fn patch_by_hand(cluster: &TestCluster, url: &str, patch: Value) {
     let request = http::Request::patch(url).header("content-type", "application/merge-patch+json");
     let request = request.body(patch.to_string().into_bytes()).expect("a request");
-    kube::Client::new(stage.sim.service(), "default").request_text(request).await.expect("the patch is accepted");
+    kube::Client::new(cluster.sim.service(), "default").request_text(request).await.expect("the patch is accepted");
 }
 
 /// Pauses or unpauses a pool by hand.
-pub async fn pause_by_hand(stage: &Stage, pool: &str, paused: bool) {
+pub async fn pause_by_hand(cluster: &TestCluster, pool: &str, paused: bool) {
     let path = format!("/apis/machineconfiguration.openshift.io/v1/machineconfigpools/{pool}");
-    patch_by_hand(stage, &path, json!({"spec": {"paused": paused}})).await;
+    patch_by_hand(cluster, &path, json!({"spec": {"paused": paused}})).await;
 }
 
 /// Cancels the run at each of its appends, leaves the cluster alone for `minutes`, and has another run adopt what is under way by then.
@@ -191,24 +198,24 @@ pub fn adopt_after_every_cancel(proof: &Proof, minutes: u64) {
     let mut adopted = 0;
     for append in 1.. {
         let is_last = on_paused_time(async {
-            let stage = stage_of(proof);
-            stage.start(&proof.input, &proof.approvals, Some(append), None).await.expect("the stage works");
-            if stage.ending() == Ending::Completed {
+            let cluster = cluster_for(proof);
+            cluster.start(&proof.input, &proof.approvals, Some(append), None).await.expect("the stage works");
+            if cluster.ending() == RunOutcome::Completed {
                 return true;
             }
-            stage.send(Action::Cancel).expect("the journal works").expect("an open run");
-            stage.resume(None).await.expect("the stage works");
-            stage.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
-            owed_if_begun(&stage, &format!("cancelled at append {append}"));
+            cluster.send(Action::Cancel).expect("the journal works").expect("an open run");
+            cluster.resume(None).await.expect("the stage works");
+            cluster.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
+            assert_revert_pending_if_started(&cluster, &format!("cancelled at append {append}"));
             let is_request = |effect: &String| effect.contains("networkType");
-            if stage.effects().iter().any(is_request) && stage.state().is_some_and(|run| !run.held.is_empty()) {
-                let stage = stage.next_run(proof.workflow);
+            if cluster.effects().iter().any(is_request) && cluster.state().is_some_and(|run| !run.held.is_empty()) {
+                let cluster = cluster.next_run(proof.workflow);
                 let input = json!({"adopt": true, "live": proof.input["live"] == true});
                 let approvals = [proof.approvals.clone(), vec!["adopt".to_owned()]].concat();
-                stage.start(&input, &approvals, None, None).await.expect("the stage works");
-                assert_eq!(stage.ending(), Ending::Completed, "cancelled at append {append}: {}", stage.last_failure());
-                owed_if_begun(&stage, &format!("adopted after append {append}"));
-                (proof.around.after)(&stage).await;
+                cluster.start(&input, &approvals, None, None).await.expect("the stage works");
+                assert_eq!(cluster.ending(), RunOutcome::Completed, "cancelled at append {append}: {}", cluster.last_failure());
+                assert_revert_pending_if_started(&cluster, &format!("adopted after append {append}"));
+                (proof.hooks.after)(&cluster).await;
                 adopted += 1;
             }
             false
@@ -220,23 +227,23 @@ pub fn adopt_after_every_cancel(proof: &Proof, minutes: u64) {
     assert!(adopted > 5, "only {adopted} runs were cancelled in the middle");
 }
 
-fn off_kuryr(stage: &Stage) {
-    migrated_from_kuryr(&stage.sim, stage.cloud.as_ref().expect("it was looked at"));
+fn assert_off_kuryr(cluster: &TestCluster) {
+    assert_migrated_from_kuryr(&cluster.sim, cluster.cloud.as_ref().expect("it was looked at"));
 }
 
 /// The cluster of [`from_kuryr`] is as it must be at the end, and so is the cloud that was `then` as it was in the beginning.
 ///
 /// # Panics
 /// If one of them is not.
-pub fn migrated_from_kuryr(sim: &Sim, then: &CloudBaseline) {
+pub fn assert_migrated_from_kuryr(sim: &Sim, then: &CloudBaseline) {
     let store = sim.store();
-    each_rebooted(sim, 2, "prepared, switched");
+    assert_each_rebooted(sim, 2, "prepared, switched");
     let config = store.get(&NETWORKS_CONFIG, None, "cluster").expect("it is there");
     assert_eq!(config["status"]["networkType"], "OVNKubernetes");
     assert!(store.get(&NAMESPACES, None, "openshift-kuryr").is_none());
     let kuryrs = |pod: &Value| pod["metadata"]["finalizers"].to_string().contains("kuryr");
     assert!(!store.list(&PODS).iter().any(|pod| kuryrs(pod)), "a pod still has Kuryr's finalizer");
-    cleaned_up(sim, then);
+    assert_cleaned_up(sim, then);
     let mut deleted: BTreeMap<String, usize> = BTreeMap::new();
     for record in sim.openstack().expect("it stands on a cloud").audit() {
         if record.method == "DELETE" && record.status < 300 {
@@ -251,7 +258,7 @@ pub fn migrated_from_kuryr(sim: &Sim, then: &CloudBaseline) {
 ///
 /// # Panics
 /// If it is not so.
-pub fn cleaned_up(sim: &Sim, then: &CloudBaseline) {
+pub fn assert_cleaned_up(sim: &Sim, then: &CloudBaseline) {
     let cloud = sim.openstack().expect("it stands on a cloud");
     assert_eq!(CloudBaseline::left_of_kuryr(cloud), Vec::<String>::new());
     assert_eq!(then.check_others(cloud), Vec::new());
@@ -261,16 +268,16 @@ pub fn cleaned_up(sim: &Sim, then: &CloudBaseline) {
 ///
 /// # Panics
 /// If it is not.
-pub fn owed_if_begun(stage: &Stage, what: &str) {
-    let held: Vec<String> = stage.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
-    let operator = stage.sim.store().get(&NETWORKS_OPERATOR, None, "cluster").expect("it is there");
+pub fn assert_revert_pending_if_started(cluster: &TestCluster, what: &str) {
+    let held: Vec<String> = cluster.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
+    let operator = cluster.sim.store().get(&NETWORKS_OPERATOR, None, "cluster").expect("it is there");
     let asked = !operator["spec"]["migration"].is_null();
-    if stage.ending() == Ending::Completed {
+    if cluster.ending() == RunOutcome::Completed {
         assert_eq!(held, Vec::<String>::new(), "{what}: done, and still owed");
     } else if asked {
         assert!(held.iter().any(|key| key == "network-migration"), "{what}: asked for, not done, and not owed: {held:?}");
     }
-    let paused = stage.sim.store().list(&MACHINEHEALTHCHECKS).into_iter();
+    let paused = cluster.sim.store().list(&MACHINEHEALTHCHECKS).into_iter();
     let paused = paused.filter(|check| check["metadata"]["annotations"].get("cluster.x-k8s.io/paused").is_some()).count();
     let on_record = held.iter().filter(|key| key.starts_with("machine-health-check/")).count();
     assert_eq!(paused, on_record, "{what}: health checks paused, and on record: {held:?}");

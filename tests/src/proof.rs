@@ -15,7 +15,7 @@ use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before};
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::{ClusterShape, Scenario};
 
-use crate::stage::{Ending, Stage};
+use crate::test_cluster::{RunOutcome, TestCluster};
 
 /// What is proven, and on which cluster.
 #[derive(Clone)]
@@ -29,16 +29,16 @@ pub struct Proof {
     /// The cluster.
     pub shape: ClusterShape,
     /// What is done to the cluster before the run, and how it must be after it.
-    pub around: Around,
+    pub hooks: Hooks,
 }
 
 /// What stands around a run: how the cluster is staged before it, and what must hold of it afterwards.
 #[derive(Clone, Copy)]
-pub struct Around {
+pub struct Hooks {
     /// Stages the cluster.
-    pub before: for<'a> fn(&'a Stage) -> LocalBoxFuture<'a, ()>,
+    pub before: for<'a> fn(&'a TestCluster) -> LocalBoxFuture<'a, ()>,
     /// Looks at it afterwards; panics if it is not as it must be.
-    pub after: for<'a> fn(&'a Stage) -> LocalBoxFuture<'a, ()>,
+    pub after: for<'a> fn(&'a TestCluster) -> LocalBoxFuture<'a, ()>,
     /// What of a write must be the same in every run; none if it may be made again.
     pub effect: fn(&str) -> Option<String>,
     /// How long the cluster is left to itself between a crash and the next worker.
@@ -47,7 +47,7 @@ pub struct Around {
     pub since: Option<&'static str>,
 }
 
-impl Default for Around {
+impl Default for Hooks {
     fn default() -> Self {
         Self {
             before: |_| async {}.boxed_local(),
@@ -60,7 +60,7 @@ impl Default for Around {
 }
 
 /// An undisturbed run: what all others are compared with.
-struct Calm {
+struct Baseline {
     effects: Vec<String>,
     /// How many writes there were, those that may be made again among them.
     writes: usize,
@@ -69,143 +69,143 @@ struct Calm {
 }
 
 /// More resumes than any single crash can need; a run that needs more does not come to an end.
-const MOST_RESUMES: usize = 5;
+const MAX_RESUMES: usize = 5;
 
 impl Proof {
-    fn stage(&self, faults: Vec<ApiFault>) -> Stage {
-        Stage::new(self.workflow, self.shape.clone(), Scenario { api: faults, ..Scenario::default() })
+    fn test_cluster(&self, faults: Vec<ApiFault>) -> TestCluster {
+        TestCluster::new(self.workflow, self.shape.clone(), Scenario { api: faults, ..Scenario::default() })
     }
 
-    fn effects(&self, stage: &Stage) -> Vec<String> {
-        stage.effects().iter().filter_map(|effect| (self.around.effect)(effect)).collect()
+    fn effects(&self, cluster: &TestCluster) -> Vec<String> {
+        cluster.effects().iter().filter_map(|effect| (self.hooks.effect)(effect)).collect()
     }
 
-    async fn begin(&self, stage: &Stage, crash_after: Option<u64>, hook: Option<Arc<dyn AttemptHook>>) {
-        (self.around.before)(stage).await;
-        self.start(stage, crash_after, hook).await;
+    async fn begin(&self, cluster: &TestCluster, crash_after: Option<u64>, hook: Option<Arc<dyn AttemptHook>>) {
+        (self.hooks.before)(cluster).await;
+        self.start(cluster, crash_after, hook).await;
     }
 
-    async fn start(&self, stage: &Stage, crash_after: Option<u64>, hook: Option<Arc<dyn AttemptHook>>) {
-        stage.start(&self.input, &self.approvals, crash_after, hook).await.expect("the stage works");
+    async fn start(&self, cluster: &TestCluster, crash_after: Option<u64>, hook: Option<Arc<dyn AttemptHook>>) {
+        cluster.start(&self.input, &self.approvals, crash_after, hook).await.expect("the stage works");
     }
 
-    fn calm(&self) -> Calm {
+    fn baseline(&self) -> Baseline {
         on_paused_time(async {
-            let stage = self.stage(Vec::new());
+            let cluster = self.test_cluster(Vec::new());
             let attempts =
-                Arc::new(Attempts { since: self.around.since, journal: stage.journal.clone(), seen: Mutex::default() });
-            self.begin(&stage, None, Some(attempts.clone())).await;
-            assert_eq!(stage.ending(), Ending::Completed, "the undisturbed run: {}", stage.last_failure());
-            (self.around.after)(&stage).await;
-            let writes = stage.effects().len();
+                Arc::new(Attempts { since: self.hooks.since, journal: cluster.journal.clone(), seen: Mutex::default() });
+            self.begin(&cluster, None, Some(attempts.clone())).await;
+            assert_eq!(cluster.ending(), RunOutcome::Completed, "the undisturbed run: {}", cluster.last_failure());
+            (self.hooks.after)(&cluster).await;
+            let writes = cluster.effects().len();
             let (count, first) = *attempts.seen.lock().unwrap_or_else(PoisonError::into_inner);
             let (append, attempt) = first.expect("the activity that disturbances begin with is in the run");
-            let appends = append..stage.journal.appends();
-            Calm { effects: self.effects(&stage), writes, appends, attempts: attempt..count }
+            let appends = append..cluster.journal.appends();
+            Baseline { effects: self.effects(&cluster), writes, appends, attempts: attempt..count }
         })
     }
 
     /// Drives a disturbed run to its end and compares what the cluster has seen.
-    async fn finish(&self, stage: &Stage, calm: &Calm, what: &str) {
-        stage.sim.clock().sleep(self.around.away).await;
-        for _ in 0..MOST_RESUMES {
-            if stage.state().is_none() {
+    async fn finish(&self, cluster: &TestCluster, baseline: &Baseline, what: &str) {
+        cluster.sim.clock().sleep(self.hooks.away).await;
+        for _ in 0..MAX_RESUMES {
+            if cluster.state().is_none() {
                 // The crash came before the start was on record: for the operator the start failed, and is given again.
-                self.start(stage, None, None).await;
-            } else if stage.ending() != Ending::Completed {
-                stage.resume(None).await.expect("the stage works");
+                self.start(cluster, None, None).await;
+            } else if cluster.ending() != RunOutcome::Completed {
+                cluster.resume(None).await.expect("the stage works");
             }
         }
-        assert_eq!(stage.ending(), Ending::Completed, "{what}: {}", stage.last_failure());
-        assert_eq!(self.effects(stage), calm.effects, "{what}: the cluster saw other writes");
-        (self.around.after)(stage).await;
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{what}: {}", cluster.last_failure());
+        assert_eq!(self.effects(cluster), baseline.effects, "{what}: the cluster saw other writes");
+        (self.hooks.after)(cluster).await;
     }
 }
 
 /// The worker dies at each append: what it had done since the last one is not on record.
 pub fn crash_at_every_append(proof: &Proof) {
-    let calm = proof.calm();
-    for append in calm.appends.clone() {
+    let baseline = proof.baseline();
+    for append in baseline.appends.clone() {
         on_paused_time(async {
-            let stage = proof.stage(Vec::new());
-            proof.begin(&stage, Some(append), None).await;
-            proof.finish(&stage, &calm, &format!("a crash at append {append} of {}", calm.appends.end)).await;
+            let cluster = proof.test_cluster(Vec::new());
+            proof.begin(&cluster, Some(append), None).await;
+            proof.finish(&cluster, &baseline, &format!("a crash at append {append} of {}", baseline.appends.end)).await;
         });
     }
 }
 
 /// The worker dies between each intent and its effect.
 pub fn crash_before_every_effect(proof: &Proof) {
-    let calm = proof.calm();
-    for attempt in calm.attempts.clone() {
+    let baseline = proof.baseline();
+    for attempt in baseline.attempts.clone() {
         on_paused_time(async {
-            let stage = proof.stage(Vec::new());
-            let hook = CrashBefore { at: attempt, seen: AtomicUsize::default(), journal: stage.journal.clone() };
-            proof.begin(&stage, None, Some(Arc::new(hook))).await;
-            proof.finish(&stage, &calm, &format!("a crash before attempt {attempt} of {}", calm.attempts.end)).await;
+            let cluster = proof.test_cluster(Vec::new());
+            let hook = CrashBefore { at: attempt, seen: AtomicUsize::default(), journal: cluster.journal.clone() };
+            proof.begin(&cluster, None, Some(Arc::new(hook))).await;
+            proof.finish(&cluster, &baseline, &format!("a crash before attempt {attempt} of {}", baseline.attempts.end)).await;
         });
     }
 }
 
 /// Each activity is made twice in a row.
 pub fn repeat_every_activity(proof: &Proof) {
-    let calm = proof.calm();
+    let baseline = proof.baseline();
     on_paused_time(async {
-        let stage = proof.stage(Vec::new());
-        proof.begin(&stage, None, Some(Arc::new(RepeatAll))).await;
-        proof.finish(&stage, &calm, "every activity made twice").await;
+        let cluster = proof.test_cluster(Vec::new());
+        proof.begin(&cluster, None, Some(Arc::new(RepeatAll))).await;
+        proof.finish(&cluster, &baseline, "every activity made twice").await;
     });
 }
 
 /// Each activity fails once in passing, which must change nothing; then once for good, which must leave nothing changed unseen.
-pub fn fail_every_activity(proof: &Proof, check_left_behind: impl Fn(&Stage, &str)) {
-    let calm = proof.calm();
-    for attempt in calm.attempts.clone() {
+pub fn fail_every_activity(proof: &Proof, check_left_behind: impl Fn(&TestCluster, &str)) {
+    let baseline = proof.baseline();
+    for attempt in baseline.attempts.clone() {
         on_paused_time(async {
-            let what = format!("attempt {attempt} of {} fails in passing", calm.attempts.end);
-            let stage = proof.stage(Vec::new());
+            let what = format!("attempt {attempt} of {} fails in passing", baseline.attempts.end);
+            let cluster = proof.test_cluster(Vec::new());
             let error = ActivityError::transient("injected", "an injected failure");
-            proof.begin(&stage, None, Some(Arc::new(FailAt::new(attempt, error)))).await;
-            proof.finish(&stage, &calm, &what).await;
-            assert_eq!(stage.retries(), 1, "{what}");
+            proof.begin(&cluster, None, Some(Arc::new(FailAt::new(attempt, error)))).await;
+            proof.finish(&cluster, &baseline, &what).await;
+            assert_eq!(cluster.retries(), 1, "{what}");
         });
         on_paused_time(async {
-            let what = format!("attempt {attempt} of {} fails for good", calm.attempts.end);
-            let stage = proof.stage(Vec::new());
+            let what = format!("attempt {attempt} of {} fails for good", baseline.attempts.end);
+            let cluster = proof.test_cluster(Vec::new());
             let error = ActivityError::permanent("injected", "an injected failure");
-            proof.begin(&stage, None, Some(Arc::new(FailAt::new(attempt, error)))).await;
-            reject_open_gates(&stage).await;
-            assert!(matches!(stage.ending(), Ending::Failed(_) | Ending::Completed), "{what}: {:?}", stage.ending());
-            check_left_behind(&stage, &what);
+            proof.begin(&cluster, None, Some(Arc::new(FailAt::new(attempt, error)))).await;
+            reject_open_gates(&cluster).await;
+            assert!(matches!(cluster.ending(), RunOutcome::Failed(_) | RunOutcome::Completed), "{what}: {:?}", cluster.ending());
+            check_left_behind(&cluster, &what);
         });
     }
 }
 
-async fn reject_open_gates(stage: &Stage) {
-    for _ in 0..MOST_RESUMES {
-        let Ending::AtGates(gates) = stage.ending() else { return };
+async fn reject_open_gates(cluster: &TestCluster) {
+    for _ in 0..MAX_RESUMES {
+        let RunOutcome::AtGates(gates) = cluster.ending() else { return };
         for gate in gates {
-            let told = stage.send(windlass_engine::control::Action::Reject { gate }).expect("the journal works");
-            told.expect("the gate is open");
+            let reported = cluster.send(windlass_engine::control::Action::Reject { gate }).expect("the journal works");
+            reported.expect("the gate is open");
         }
-        stage.resume(None).await.expect("the stage works");
+        cluster.resume(None).await.expect("the stage works");
     }
 }
 
 /// The reply to each write is lost: before the effect, after it, and as a 504 on either side.
 pub fn lose_every_reply(proof: &Proof) {
-    let calm = proof.calm();
+    let baseline = proof.baseline();
     let gateway_timeout = |applied| FaultEffect::Status { code: 504, retry_after_seconds: None, applied };
     let kinds = [FaultEffect::ResetBefore, FaultEffect::ResetAfter, gateway_timeout(false), gateway_timeout(true)];
-    for nth in 1..=calm.writes as u64 {
+    for nth in 1..=baseline.writes as u64 {
         for effect in &kinds {
             on_paused_time(async {
-                let what = format!("write {nth} of {} meets {effect:?}", calm.writes);
+                let what = format!("write {nth} of {} meets {effect:?}", baseline.writes);
                 let writes = Match { verbs: writing(), ..Match::default() };
                 let once = FaultTrigger { nth: Some(nth), times: Some(1), ..FaultTrigger::default() };
-                let stage = proof.stage(vec![ApiFault { on: writes, when: once, effect: effect.clone() }]);
-                proof.begin(&stage, None, None).await;
-                proof.finish(&stage, &calm, &what).await;
+                let cluster = proof.test_cluster(vec![ApiFault { on: writes, when: once, effect: effect.clone() }]);
+                proof.begin(&cluster, None, None).await;
+                proof.finish(&cluster, &baseline, &what).await;
             });
         }
     }

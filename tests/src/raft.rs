@@ -22,7 +22,7 @@ const MUST: &str = "WINDLASS_REAL_RAFT";
 /// On a busy machine a raft of three takes a few seconds to form.
 const LIMIT: Duration = Duration::from_secs(60);
 
-const GLANCE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Real database servers, or none, in words, where the packages are not installed.
 ///
@@ -202,7 +202,7 @@ impl Pods {
     /// Adds a switch of this name to the northbound database, by a node's own server.
     async fn write(&self, node: usize, name: &str) -> Result<String> {
         let words = ["ovn-nbctl", "--timeout=3", "--no-leader-only", "ls-add", name];
-        Ok(said(&self.run(node, &words).await?))
+        Ok(summarize(&self.run(node, &words).await?))
     }
 
     /// The names of all switches, as a node's own server has them.
@@ -245,7 +245,7 @@ impl Pods {
     /// If it does not tell one.
     pub async fn status(&self, node: usize, database: OvnDb) -> Result<RaftStatus> {
         let output = self.appctl(node, database, &["cluster/status"]).await?;
-        ensure!(output.code == 0, "{node}: {}", said(&output));
+        ensure!(output.code == 0, "{node}: {}", summarize(&output));
         Ok(RaftStatus::parse(std::str::from_utf8(&output.stdout)?)?)
     }
 
@@ -254,7 +254,7 @@ impl Pods {
     /// # Errors
     /// If nothing runs there.
     pub async fn kick(&self, node: usize, database: OvnDb, server: &str) -> Result<String> {
-        Ok(said(&self.appctl(node, database, &["cluster/kick", server]).await?))
+        Ok(summarize(&self.appctl(node, database, &["cluster/kick", server]).await?))
     }
 
     /// Every one's own word of its membership: `1 member of 1,2 / 2 member of 1,2 / 3 unknown cluster`.
@@ -266,13 +266,13 @@ impl Pods {
         for node in nodes {
             let output = self.appctl(*node, database, &["cluster/status"]).await?;
             let Ok(status) = RaftStatus::parse(&String::from_utf8_lossy(&output.stdout)) else {
-                view.push(format!("{node} {}", said(&output)));
+                view.push(format!("{node} {}", summarize(&output)));
                 continue;
             };
             let mut listed: Vec<_> = status.servers.iter().filter_map(|server| self.node(&server.address)).collect();
             listed.sort_unstable();
             let listed: Vec<_> = listed.iter().map(usize::to_string).collect();
-            let mut line = format!("{node} {} of {}", in_words(&status.membership), listed.join(","));
+            let mut line = format!("{node} {} of {}", describe(&status.membership), listed.join(","));
             if self.leader_of(*node, &status).is_none() {
                 write!(line, ", no leader")?;
             }
@@ -305,7 +305,7 @@ fn pod(node: usize) -> String {
     format!("ovn-central-{node}")
 }
 
-fn in_words(membership: &Membership) -> &'static str {
+fn describe(membership: &Membership) -> &'static str {
     match membership {
         Membership::Member => "member",
         Membership::Joining { .. } => "joining",
@@ -317,7 +317,7 @@ fn in_words(membership: &Membership) -> &'static str {
 }
 
 /// What a command said, and how it ended if not well; only the first line of standard error, which says it.
-fn said(output: &Output) -> String {
+fn summarize(output: &Output) -> String {
     let stdout = String::from_utf8_lossy(&output.stdout).trim().to_owned();
     let stderr = String::from_utf8_lossy(&output.stderr);
     let complaint = stderr.lines().next().unwrap_or_default();
@@ -334,7 +334,7 @@ pub async fn until<T>(what: &str, look: impl AsyncFn() -> Result<T>) -> Result<T
         match look().await {
             Ok(found) => return Ok(found),
             Err(last) if tokio::time::Instant::now() >= end => return Err(last.context(format!("waited {LIMIT:?} for {what}"))),
-            Err(_) => tokio::time::sleep(GLANCE).await,
+            Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
 }

@@ -22,7 +22,7 @@ use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::NODES;
 
 use crate::raft::{real_raft, until};
-use crate::stage::{Ending, Stage};
+use crate::test_cluster::{RunOutcome, TestCluster};
 use data::{rows, write};
 pub use quorum::watch_quorum;
 pub use together::{Case, try_all};
@@ -31,7 +31,7 @@ pub use together::{Case, try_all};
 const SPEED: f64 = 20.0;
 
 /// A host that hangs does so for good: no kubelet is left on it to start its containers again.
-const FOR_GOOD: Duration = Duration::from_secs(600);
+const PERMANENTLY: Duration = Duration::from_secs(600);
 
 /// A command that asks a server that hangs is given up; any other takes some tens of milliseconds.
 const COMMAND_LIMIT: Duration = Duration::from_secs(3);
@@ -47,7 +47,7 @@ const DISK: &str = "move-ovn-directory-aside";
 
 /// How the member is that leaves.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Leaving {
+pub enum LeavingMember {
     /// It leads neither database.
     Follower,
     /// It leads the northbound database alone.
@@ -62,7 +62,7 @@ pub enum Leaving {
     DeadLeader,
 }
 
-impl Leaving {
+impl LeavingMember {
     /// Whether its node has no power.
     pub fn is_dead(self) -> bool {
         matches!(self, Self::DeadFollower | Self::DeadLeader)
@@ -70,12 +70,12 @@ impl Leaving {
 }
 
 /// The cluster, and one exchange on it.
-pub struct Real {
+pub struct RealOvnHarness {
     /// The cluster, and the run that exchanges the member.
-    pub stage: Stage,
+    pub cluster: TestCluster,
     /// The member's node.
     pub node: String,
-    leaving: Leaving,
+    leaving: LeavingMember,
     /// The ids of the servers that leave.
     ids: BTreeMap<OvnDb, String>,
     /// What was written and acknowledged, and by which database.
@@ -83,40 +83,40 @@ pub struct Real {
     _raft: Arc<RealRaft>,
 }
 
-impl Real {
+impl RealOvnHarness {
     /// A whole cluster with something in both databases, whose leaving member is as asked for; none where there are no real servers.
     ///
     /// # Errors
     /// If it does not become whole.
-    pub async fn start(leaving: Leaving) -> Result<Option<Self>> {
+    pub async fn start(leaving: LeavingMember) -> Result<Option<Self>> {
         Self::start_with(leaving, RealSettings::default().restart_dead).await
     }
 
-    /// As [`Real::start`], with kubelets that leave a server alone for so long after its end.
+    /// As [`RealOvnHarness::start`], with kubelets that leave a server alone for so long after its end.
     ///
     /// # Errors
     /// As there.
-    pub async fn start_with(leaving: Leaving, restart_dead: Duration) -> Result<Option<Self>> {
+    pub async fn start_with(leaving: LeavingMember, restart_dead: Duration) -> Result<Option<Self>> {
         Self::start_on(KubeOvnShape::default(), leaving, restart_dead).await
     }
 
-    /// As [`Real::start_with`], with Kube-OVN installed this way.
-    pub async fn start_on(installed: KubeOvnShape, leaving: Leaving, restart_dead: Duration) -> Result<Option<Self>> {
+    /// As [`RealOvnHarness::start_with`], with Kube-OVN installed this way.
+    pub async fn start_on(installed: KubeOvnShape, leaving: LeavingMember, restart_dead: Duration) -> Result<Option<Self>> {
         let settings =
-            RealSettings { restart_unready: FOR_GOOD, command_limit: COMMAND_LIMIT, restart_dead, ..RealSettings::default() };
+            RealSettings { restart_unready: PERMANENTLY, command_limit: COMMAND_LIMIT, restart_dead, ..RealSettings::default() };
         let Some(raft) = real_raft(settings) else { return Ok(None) };
         let kube_ovn = KubeOvnShape { address_base: raft.address(1), ..installed };
         let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
         let shape = shape.with_nodes("3+2").map_err(anyhow::Error::msg)?;
-        let stage = Stage::on_backend(REPLACE, shape, SPEED, raft.clone());
+        let cluster = TestCluster::on_backend(REPLACE, shape, SPEED, raft.clone());
         let (node, ids, written) = (String::new(), BTreeMap::new(), Mutex::default());
-        let mut real = Self { stage, node, leaving, ids, written, _raft: raft };
-        real.whole().await?;
+        let mut real = Self { cluster, node, leaving, ids, written, _raft: raft };
+        real.await_healthy().await?;
         for database in OvnDb::BOTH {
             ensure!(real.write("control-plane-1", database, "before").await, "nothing can be written");
         }
         real.node = real.choose().await?;
-        real.ids = real.told_ids().await?;
+        real.ids = real.leaving_ids().await?;
         real.disable().await?;
         Ok(Some(real))
     }
@@ -126,7 +126,7 @@ impl Real {
     /// # Panics
     /// Never: the cluster was made with them.
     pub fn kube_ovn(&self) -> &KubeOvn {
-        self.stage.sim.kube_ovn().expect("a Kube-OVN cluster")
+        self.cluster.sim.kube_ovn().expect("a Kube-OVN cluster")
     }
 
     /// The members that stay.
@@ -140,9 +140,9 @@ impl Real {
             ensure!(self.leads("control-plane-0", database).await?, "the first does not lead {database:?}");
         }
         Ok(match self.leaving {
-            Leaving::Follower | Leaving::DeadFollower => "control-plane-2".to_owned(),
-            Leaving::LeaderOfBoth | Leaving::DeadLeader | Leaving::Hanging => "control-plane-0".to_owned(),
-            Leaving::NorthboundLeader => self.hand_over("control-plane-0", OvnDb::Northbound).await?,
+            LeavingMember::Follower | LeavingMember::DeadFollower => "control-plane-2".to_owned(),
+            LeavingMember::LeaderOfBoth | LeavingMember::DeadLeader | LeavingMember::Hanging => "control-plane-0".to_owned(),
+            LeavingMember::NorthboundLeader => self.hand_over("control-plane-0", OvnDb::Northbound).await?,
         })
     }
 
@@ -169,8 +169,8 @@ impl Real {
     /// Lets the leaving member hang or its node die, as asked for, and waits until the others have a leader and Kubernetes has noticed.
     async fn disable(&self) -> Result<()> {
         if self.leaving.is_dead() {
-            self.stage.sim.disturb(WorldFault::NodeOff { when: When::default(), node: self.node.clone(), minutes: None });
-        } else if self.leaving == Leaving::Hanging {
+            self.cluster.sim.disturb(WorldFault::NodeOff { when: When::default(), node: self.node.clone(), minutes: None });
+        } else if self.leaving == LeavingMember::Hanging {
             self.kube_ovn().suspend(&self.node, true);
         } else {
             return Ok(());
@@ -184,7 +184,7 @@ impl Real {
             return Ok(());
         }
         until("the node to be unreachable", async || {
-            let node = self.stage.sim.store().get(&NODES, None, &self.node).context("the node")?;
+            let node = self.cluster.sim.store().get(&NODES, None, &self.node).context("the node")?;
             ensure!(!is_ready(&node), "it is ready");
             Ok(())
         })
@@ -195,7 +195,7 @@ impl Real {
     ///
     /// # Errors
     /// If that does not come about.
-    pub async fn whole(&self) -> Result<()> {
+    pub async fn await_healthy(&self) -> Result<()> {
         until("ovn-central to be whole", async || {
             let violations = self.kube_ovn().violations().await;
             ensure!(violations.is_empty(), "{violations:?}");
@@ -213,7 +213,7 @@ impl Real {
     /// # Errors
     /// If there is no such node.
     pub fn address_of(&self, node: &str) -> Result<String> {
-        let node = self.stage.sim.store().get(&NODES, None, node).context("a node")?;
+        let node = self.cluster.sim.store().get(&NODES, None, node).context("a node")?;
         Ok(node["status"]["addresses"][0]["address"].as_str().context("an address")?.to_owned())
     }
 
@@ -235,7 +235,7 @@ impl Real {
     }
 
     /// The ids of the leaving node's servers.
-    async fn told_ids(&self) -> Result<BTreeMap<OvnDb, String>> {
+    async fn leaving_ids(&self) -> Result<BTreeMap<OvnDb, String>> {
         let mut ids = BTreeMap::new();
         for database in OvnDb::BOTH {
             ids.insert(database, self.status(&self.node, database).await?.server.to_string());
@@ -253,17 +253,17 @@ impl Real {
     ///
     /// # Errors
     /// If the worker fails otherwise than by its journal.
-    pub async fn drive(&self, journal: MemoryJournal, hook: Option<Arc<dyn AttemptHook>>) -> Result<Ending> {
+    pub async fn drive(&self, journal: MemoryJournal, hook: Option<Arc<dyn AttemptHook>>) -> Result<RunOutcome> {
         let (input, approvals) = self.terms();
-        let first = self.stage.state().is_none().then(|| self.stage.creation(&input, &approvals)).transpose()?;
-        let driven = self.stage.drive(Box::new(journal), first, hook);
+        let first = self.cluster.state().is_none().then(|| self.cluster.creation(&input, &approvals)).transpose()?;
+        let driven = self.cluster.drive(Box::new(journal), first, hook);
         tokio::select! {
             driven = driven => driven?,
-            told = self.watch_the_disk() => told?,
+            reported = self.watch_the_disk() => reported?,
         }
         // The worker may have gone with the person's word.
         self.give_up_the_disk().await?;
-        Ok(self.stage.ending())
+        Ok(self.cluster.ending())
     }
 
     async fn watch_the_disk(&self) -> Result<()> {
@@ -275,12 +275,12 @@ impl Real {
 
     /// What a person does when the step that needs the disk of a dead node is open and has failed.
     async fn give_up_the_disk(&self) -> Result<()> {
-        let Some(state) = self.stage.state().filter(|_| self.leaving.is_dead()) else { return Ok(()) };
+        let Some(state) = self.cluster.state().filter(|_| self.leaving.is_dead()) else { return Ok(()) };
         let failed = |open: &OpenCommand| matches!(open, OpenCommand::Activity(one) if one.name == DISK && one.failures > 0);
         if state.open.values().any(failed) {
             let skip = Action::Skip { step: DISK.to_owned() };
             // Refused if the step has ended meanwhile.
-            let _ = self.stage.tell_why(skip, "the node has no power").await?;
+            let _ = self.cluster.send_with_reason(skip, "the node has no power").await?;
         }
         Ok(())
     }
@@ -290,9 +290,9 @@ impl Real {
     /// # Errors
     /// If it does not come to its end, or if next to nothing could be written meanwhile.
     pub async fn exchanged(&self) -> Result<()> {
-        let driven = self.drive(self.stage.journal.reopen(), None);
+        let driven = self.drive(self.cluster.journal.reopen(), None);
         let (ending, acknowledged) = self.writing(driven).await;
-        ensure!(ending? == Ending::Completed, "{:?}: {}", self.stage.ending(), self.stage.last_failure());
+        ensure!(ending? == RunOutcome::Completed, "{:?}: {}", self.cluster.ending(), self.cluster.last_failure());
         ensure!(acknowledged > 4, "next to nothing could be written meanwhile");
         Ok(())
     }
@@ -328,13 +328,13 @@ impl Real {
         done
     }
 
-    /// The run is complete, and [the cluster](Self::judge_cluster) is as it must be then.
+    /// The run is complete, and [the cluster](Self::verify_cluster) is as it must be then.
     ///
     /// # Errors
     /// If anything of it is not so.
-    pub async fn judge(&self) -> Result<()> {
-        ensure!(self.stage.ending() == Ending::Completed, "{:?}: {}", self.stage.ending(), self.stage.last_failure());
-        self.judge_cluster().await
+    pub async fn verify(&self) -> Result<()> {
+        ensure!(self.cluster.ending() == RunOutcome::Completed, "{:?}: {}", self.cluster.ending(), self.cluster.last_failure());
+        self.verify_cluster().await
     }
 
     /// The members are whole, the old ids are gone, each was kicked once; what was written before and meanwhile is everywhere, and so
@@ -342,8 +342,8 @@ impl Real {
     ///
     /// # Errors
     /// If anything of it is not so.
-    pub async fn judge_cluster(&self) -> Result<()> {
-        self.whole().await?;
+    pub async fn verify_cluster(&self) -> Result<()> {
+        self.await_healthy().await?;
         let kube_ovn = self.kube_ovn();
         let accepted = kube_ovn.accepted_kicks();
         ensure!(accepted.len() == 2 && accepted.values().all(|times| *times == 1), "{accepted:?}");

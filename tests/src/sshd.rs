@@ -22,10 +22,10 @@ const SSHD: &str = "/usr/sbin/sshd";
 const SEPARATION: &str = "/run/sshd";
 
 /// Ports are taken by others between the look for a free one and the start.
-const MOST_STARTS: usize = 5;
+const MAX_STARTS: usize = 5;
 
-const MOST_LOOKS: usize = 200;
-const GLANCE: Duration = Duration::from_millis(25);
+const MAX_POLLS: usize = 200;
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// What every login runs: the command, on the host that was connected to, with that host's own programs.
 const FORCED: &str = r#"#!/bin/sh
@@ -90,9 +90,9 @@ impl Sshd {
         let own = |at: usize| Ipv4Addr::new(127, 0, 91, u8::try_from(at + 1).unwrap_or(u8::MAX));
         let hosts: BTreeMap<String, Ipv4Addr> =
             addresses.iter().enumerate().map(|(at, address)| (address.clone(), own(at))).collect();
-        furnish(root.path(), &hosts)?;
+        create_files(root.path(), &hosts)?;
         let locked = locked.map(|address| hosts[address]);
-        for _ in 0..MOST_STARTS {
+        for _ in 0..MAX_STARTS {
             let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
             configure(root.path(), &hosts, port, locked)?;
             let mut server = Server::start(root.path())?;
@@ -100,8 +100,8 @@ impl Sshd {
             if server.listens((*first, port).into())? {
                 return Ok(Some(Self { root, hosts, _server: server }));
             }
-            let said = fs::read_to_string(root.path().join("log"))?;
-            ensure!(said.contains("in use"), "sshd does not start: {said}");
+            let output = fs::read_to_string(root.path().join("log"))?;
+            ensure!(output.contains("in use"), "sshd does not start: {output}");
         }
         anyhow::bail!("no port is free")
     }
@@ -127,11 +127,11 @@ impl Sshd {
     ///
     /// # Errors
     /// If its directory can't be written to.
-    pub fn spoil(&self, address: &str, how: Spoiled) -> Result<()> {
+    pub fn inject_fault(&self, address: &str, how: HostFault) -> Result<()> {
         let name = match how {
-            Spoiled::HangsUp => "hangs-up",
-            Spoiled::HangsUpOnceArmed => "hangs-up-once-armed",
-            Spoiled::AsksForPassword => "asks",
+            HostFault::HangsUp => "hangs-up",
+            HostFault::HangsUpOnceArmed => "hangs-up-once-armed",
+            HostFault::AsksForPassword => "asks",
         };
         Ok(fs::write(self.host(address).join(name), "")?)
     }
@@ -146,7 +146,7 @@ impl Sshd {
     }
 
     /// Every command line of `systemd-run` that a host has taken.
-    pub fn told(&self, address: &str) -> String {
+    pub fn command_log(&self, address: &str) -> String {
         fs::read_to_string(self.host(address).join("told")).unwrap_or_default()
     }
 
@@ -178,7 +178,7 @@ impl Sshd {
 
 /// What is wrong with a host.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Spoiled {
+pub enum HostFault {
     /// The connection breaks after the next command was carried out.
     HangsUp,
     /// The same, of the next command after which a unit waits.
@@ -200,14 +200,14 @@ impl Server {
 
     /// Waits until it takes connections; false if it has ended instead.
     fn listens(&mut self, at: SocketAddr) -> Result<bool> {
-        for _ in 0..MOST_LOOKS {
+        for _ in 0..MAX_POLLS {
             if self.0.try_wait()?.is_some() {
                 return Ok(false);
             }
             if TcpStream::connect(at).is_ok() {
                 return Ok(true);
             }
-            std::thread::sleep(GLANCE);
+            std::thread::sleep(POLL_INTERVAL);
         }
         anyhow::bail!("sshd does not listen")
     }
@@ -222,7 +222,7 @@ impl Drop for Server {
 }
 
 /// Directories, keys and programs.
-fn furnish(root: &Path, hosts: &BTreeMap<String, Ipv4Addr>) -> Result<()> {
+fn create_files(root: &Path, hosts: &BTreeMap<String, Ipv4Addr>) -> Result<()> {
     fs::create_dir_all(root.join("bin"))?;
     for own in hosts.values() {
         fs::create_dir_all(root.join("hosts").join(own.to_string()).join("units"))?;

@@ -9,7 +9,7 @@ use windlass_cluster::Cluster;
 use windlass_engine::view::RunView;
 use windlass_engine::{OpenRun, Record, Registry, RunId, Timestamp, replay};
 use windlass_tests::readers::{self, cluster, event, export, log, plan};
-use windlass_tests::{Storm, withstand};
+use windlass_tests::{FuzzBudget, fuzz_reader};
 
 #[global_allocator]
 static MEMORY: PeakAlloc = PeakAlloc;
@@ -21,12 +21,12 @@ static TURN: Mutex<()> = Mutex::new(());
 #[test]
 fn a_log_of_any_bytes() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    let storm = Storm { cases: 800, most_bytes: 1 << 17 };
-    withstand("log", storm, &log::seeds(), log::judge_as_it_is);
-    withstand("log with its checksums mended", storm, &log::seeds()[..1], |bytes| {
+    let storm = FuzzBudget { cases: 800, most_bytes: 1 << 17 };
+    fuzz_reader("log", storm, &log::seeds(), log::verify_unmodified);
+    fuzz_reader("log with its checksums mended", storm, &log::seeds()[..1], |bytes| {
         let mut bytes = bytes.to_vec();
         log::reseal(&mut bytes);
-        log::judge_as_it_is(&bytes)
+        log::verify_unmodified(&bytes)
     });
 }
 
@@ -34,7 +34,7 @@ fn a_log_of_any_bytes() {
 #[test]
 fn an_event_of_any_bytes() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    withstand("event", Storm { cases: 3_000, most_bytes: 1 << 16 }, &event::seeds(), event::judge);
+    fuzz_reader("event", FuzzBudget { cases: 3_000, most_bytes: 1 << 16 }, &event::seeds(), event::verify);
 }
 
 /// Events that are well-formed and stand where no engine would put them: shown, folded and replayed, or refused in
@@ -52,7 +52,7 @@ fn a_history_of_any_events() {
     };
     let first = readers::recorded("eus-update-r1-harsh").len();
     let seeds = [in_order(0, first), in_order(0, 40), in_order(first, 60)];
-    withstand("history", Storm { cases: 400, most_bytes: 1_000 }, &seeds, |bytes| {
+    fuzz_reader("history", FuzzBudget { cases: 400, most_bytes: 1_000 }, &seeds, |bytes| {
         let chosen = bytes.chunks_exact(2).map(|two| &pool[usize::from(u16::from_le_bytes([two[0], two[1]])) % pool.len()]);
         let place = |(seq, record): (u64, &Record)| {
             let at = Timestamp::from_micros(1_700_000_000_000_000 + i64::try_from(seq).unwrap());
@@ -74,27 +74,27 @@ fn a_history_of_any_events() {
 #[test]
 fn an_export_of_any_bytes() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    withstand("export", Storm { cases: 1_000, most_bytes: 1 << 18 }, &export::seeds(), export::judge);
+    fuzz_reader("export", FuzzBudget { cases: 1_000, most_bytes: 1 << 18 }, &export::seeds(), export::verify);
 }
 
 #[test]
 fn a_plan_file_of_any_bytes() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    withstand("plan file", Storm { cases: 1_000, most_bytes: 1 << 16 }, &plan::seeds(), plan::judge);
+    fuzz_reader("plan file", FuzzBudget { cases: 1_000, most_bytes: 1 << 16 }, &plan::seeds(), plan::verify);
 }
 
 /// Seen to fail with aliases allowed: two million entries from seven lines.
 #[test]
 fn a_cluster_snapshot_of_any_bytes() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    let storm = Storm { cases: 150, most_bytes: 1 << 20 };
-    withstand("cluster snapshot", storm, &cluster::snapshots(), cluster::judge_snapshot);
+    let storm = FuzzBudget { cases: 150, most_bytes: 1 << 20 };
+    fuzz_reader("cluster snapshot", storm, &cluster::snapshots(), cluster::verify_snapshot);
 }
 
 /// Seen to fail with a line that is not known taken for granted, and with what is refused cut short before it is escaped.
 #[test]
 fn a_raft_status_of_any_bytes() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    let storm = Storm { cases: 6_000, most_bytes: 1 << 17 };
-    withstand("raft status", storm, &cluster::raft_statuses(), cluster::judge_raft_status);
+    let storm = FuzzBudget { cases: 6_000, most_bytes: 1 << 17 };
+    fuzz_reader("raft status", storm, &cluster::raft_statuses(), cluster::verify_raft_status);
 }

@@ -6,7 +6,7 @@ use windlass_activities::ovn::OvnNamespace;
 use windlass_activities::rbac::{Grantee, Permission, bindings, on, roles_granting};
 use windlass_cluster::lease;
 use windlass_runner::{Failure, IN_CLUSTER};
-use windlass_sim::snapshot::{KINDS, Kept, Reach};
+use windlass_sim::snapshot::{CaptureScope, CapturedKind, KINDS};
 use windlass_workflows::EUS_UPDATE;
 use windlass_workflows::roles::{self, Purpose};
 
@@ -162,11 +162,11 @@ fn print(app: &App, objects: &[Value]) -> Result<(), Failure> {
 }
 
 /// What a snapshot needs for one kind of object.
-fn reads(kept: &Kept) -> Vec<Permission> {
+fn reads(kept: &CapturedKind) -> Vec<Permission> {
     let group = kept.api_version.split_once('/').map_or("", |(group, _)| group);
     match kept.scope {
-        Reach::All | Reach::Without(_) => vec![on("list", group, kept.plural)],
-        Reach::Named(names) | Reach::MetadataOf(names) => {
+        CaptureScope::All | CaptureScope::Without(_) => vec![on("list", group, kept.plural)],
+        CaptureScope::Named(names) | CaptureScope::MetadataOf(names) => {
             let get = on("get", group, kept.plural);
             names.iter().map(|(namespace, name)| Permission { namespace: Some(namespace), ..get.named(name) }).collect()
         }

@@ -249,7 +249,7 @@ fn of_update(view: &RunView, state: RunStatus, sim: &Sim, baseline: &ClusterBase
     let violations = match state {
         RunStatus::Completed => baseline.check_update(sim, &hops),
         // What is named as owed is not given back on purpose: that would reboot nodes.
-        RunStatus::Failed | RunStatus::Cancelled if view.state.held.is_empty() => baseline.check_given_back(sim),
+        RunStatus::Failed | RunStatus::Cancelled if view.state.held.is_empty() => baseline.check_reverted(sim),
         RunStatus::Failed | RunStatus::Cancelled | RunStatus::Running | RunStatus::Waiting | RunStatus::Parked => Vec::new(),
     };
     describe(&violations)

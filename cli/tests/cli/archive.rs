@@ -9,39 +9,39 @@ use windlass_engine::archive::import_run;
 use windlass_engine::journal::{Journal, JournalReader};
 use windlass_engine::{Effect, Event, Json, NewEvent, Record, RunId};
 
-use crate::support::{Place, Said, append, crafted, id, open, resumed, scheduled, started};
+use crate::support::{CliHarness, CommandOutput, append, crafted, id, open, resumed, scheduled, started};
 
 /// A place with a journal of crafted runs and an export of one of them.
 struct Exported {
-    place: Place,
+    cli: CliHarness,
     file: PathBuf,
     key: String,
 }
 
 impl Exported {
-    fn of(place: Place, run: RunId, flags: &[&str]) -> Self {
-        let file = place.path("run.jsonl");
-        let said = place.windlass(&[&["export", &run.to_string(), &file.display().to_string()], flags].concat());
-        assert_eq!(said.code, 0, "{}", said.whole());
+    fn of(cli: CliHarness, run: RunId, flags: &[&str]) -> Self {
+        let file = cli.path("run.jsonl");
+        let reported = cli.windlass(&[&["export", &run.to_string(), &file.display().to_string()], flags].concat());
+        assert_eq!(reported.code, 0, "{}", reported.transcript());
         let key =
-            said.err.split("--signer ").nth(1).and_then(|rest| rest.split('`').next()).expect("the key is named").to_owned();
-        Self { place, file, key }
+            reported.err.split("--signer ").nth(1).and_then(|rest| rest.split('`').next()).expect("the key is named").to_owned();
+        Self { cli, file, key }
     }
 
     fn crafted(number: u8) -> Self {
-        let place = Place::new();
-        crafted(&place.journal());
-        Self::of(place, id(number), &[])
+        let cli = CliHarness::new();
+        crafted(&cli.journal());
+        Self::of(cli, id(number), &[])
     }
 
     /// What a command says of the file, at another place.
-    fn tell(&self, at: &Place, command: &str, flags: &[&str]) -> Said {
-        let mut said = at.windlass(&[&[command, &self.file.display().to_string()], flags].concat());
-        for text in [&mut said.out, &mut said.err] {
-            *text = text.replace(&self.key, "KEY").replace(&self.place.path("").display().to_string(), "PLACE/");
+    fn run_on_copy(&self, at: &CliHarness, command: &str, flags: &[&str]) -> CommandOutput {
+        let mut reported = at.windlass(&[&[command, &self.file.display().to_string()], flags].concat());
+        for text in [&mut reported.out, &mut reported.err] {
+            *text = text.replace(&self.key, "KEY").replace(&self.cli.path("").display().to_string(), "PLACE/");
             *text = without_line_numbers(text);
         }
-        said
+        reported
     }
 
     /// The same with the file changed.
@@ -66,12 +66,12 @@ fn recorded() -> Vec<Record> {
 }
 
 /// A place whose journal has so many events of the recorded history.
-fn holding(records: &[Record]) -> Place {
-    let place = Place::new();
-    let mut journal = open(&place.journal());
+fn holding(records: &[Record]) -> CliHarness {
+    let cli = CliHarness::new();
+    let mut journal = open(&cli.journal());
     import_run(&mut journal, records.to_vec()).expect("it is a history");
     Box::new(journal).close().expect("the journal closes");
-    place
+    cli
 }
 
 #[test]
@@ -79,17 +79,17 @@ fn an_export_is_proven_where_it_was_made_and_elsewhere_by_its_key() {
     let exported = Exported::crafted(1);
     let mode = std::fs::metadata(&exported.file).expect("it is there").permissions().mode() & 0o777;
     assert_eq!(mode, 0o600);
-    let elsewhere = Place::new();
+    let elsewhere = CliHarness::new();
     let text = [
-        exported.tell(&exported.place, "verify", &[]).whole(),
-        exported.tell(&elsewhere, "verify", &[]).whole(),
-        exported.tell(&elsewhere, "verify", &["--signer", &exported.key]).whole(),
-        exported.tell(&elsewhere, "verify", &["--signer", &exported.key, "-o", "json"]).whole(),
-        exported.tell(&elsewhere, "verify", &["--signer", "another"]).whole(),
+        exported.run_on_copy(&exported.cli, "verify", &[]).transcript(),
+        exported.run_on_copy(&elsewhere, "verify", &[]).transcript(),
+        exported.run_on_copy(&elsewhere, "verify", &["--signer", &exported.key]).transcript(),
+        exported.run_on_copy(&elsewhere, "verify", &["--signer", &exported.key, "-o", "json"]).transcript(),
+        exported.run_on_copy(&elsewhere, "verify", &["--signer", "another"]).transcript(),
     ];
     insta::assert_snapshot!("verify_file", text.concat());
-    let said = exported.tell(&exported.place, "history", &[]);
-    assert_eq!((said.code, said.out), (0, exported.place.windlass(&["history", &id(1).to_string()]).out));
+    let reported = exported.run_on_copy(&exported.cli, "history", &[]);
+    assert_eq!((reported.code, reported.out), (0, exported.cli.windlass(&["history", &id(1).to_string()]).out));
 }
 
 #[test]
@@ -97,9 +97,9 @@ fn what_was_changed_is_named_and_not_relied_on() {
     let broken = |change: fn(String) -> String| {
         let exported = Exported::crafted(1);
         exported.changed(change);
-        let all = ["verify", "replay", "import"].map(|command| exported.tell(&exported.place, command, &[]));
-        assert!(all.iter().all(|said| said.err == all[0].err && said.out.is_empty()), "{}", all[1].whole());
-        all[0].whole()
+        let all = ["verify", "replay", "import"].map(|command| exported.run_on_copy(&exported.cli, command, &[]));
+        assert!(all.iter().all(|reported| reported.err == all[0].err && reported.out.is_empty()), "{}", all[1].transcript());
+        all[0].transcript()
     };
     let text = [
         broken(|text| text.replace("graphs are quiet", "graphs are fine")),
@@ -111,7 +111,7 @@ fn what_was_changed_is_named_and_not_relied_on() {
                 .to_owned()
         }),
         broken(|_| "no history\n".to_owned()),
-        Place::new().windlass(&["verify", "no-such-file"]).whole(),
+        CliHarness::new().windlass(&["verify", "no-such-file"]).transcript(),
     ];
     insta::assert_snapshot!("file_refused", text.concat());
 }
@@ -130,31 +130,31 @@ fn old(text: &str) -> String {
 fn an_export_without_links_is_read_and_said_to_prove_nothing() {
     let exported = Exported::crafted(1);
     exported.changed(|text| old(&text));
-    let text = ["verify", "import"].map(|command| exported.tell(&exported.place, command, &[]).whole());
+    let text = ["verify", "import"].map(|command| exported.run_on_copy(&exported.cli, command, &[]).transcript());
     insta::assert_snapshot!("file_unprovable", text.concat());
-    assert_eq!(exported.tell(&exported.place, "history", &[]).code, 0);
+    assert_eq!(exported.run_on_copy(&exported.cli, "history", &[]).code, 0);
 }
 
 #[test]
 fn a_history_replays_or_deviates() {
     let records = recorded();
-    let elsewhere = Place::new();
+    let elsewhere = CliHarness::new();
     let whole = Exported::of(holding(&records), records[0].run, &[]);
     let half = Exported::of(holding(&records[..40]), records[0].run, &[]);
     let other = Exported::crafted(2);
     let text = [
-        whole.tell(&elsewhere, "replay", &[]).whole(),
-        half.tell(&elsewhere, "replay", &[]).whole(),
-        half.tell(&elsewhere, "replay", &["-o", "json"]).whole(),
-        other.tell(&elsewhere, "replay", &[]).whole(),
-        other.tell(&elsewhere, "replay", &["-o", "json"]).whole(),
+        whole.run_on_copy(&elsewhere, "replay", &[]).transcript(),
+        half.run_on_copy(&elsewhere, "replay", &[]).transcript(),
+        half.run_on_copy(&elsewhere, "replay", &["-o", "json"]).transcript(),
+        other.run_on_copy(&elsewhere, "replay", &[]).transcript(),
+        other.run_on_copy(&elsewhere, "replay", &["-o", "json"]).transcript(),
     ];
     insta::assert_snapshot!("replay", text.concat());
     assert!(!elsewhere.journal().exists(), "nothing may be made");
 }
 
 /// Places, times and events, without what each journal has of its own.
-fn said(file: &Path) -> Vec<[Value; 3]> {
+fn contents(file: &Path) -> Vec<[Value; 3]> {
     let text = std::fs::read_to_string(file).expect("it is there");
     let lines = text.lines().map(|line| serde_json::from_str::<Value>(line).expect("it is JSON"));
     lines.filter(|line| line.get("seq").is_some()).map(|line| ["seq", "at", "event"].map(|name| line[name].clone())).collect()
@@ -165,35 +165,35 @@ fn a_finished_run_comes_over_whole_and_goes_on_from_there() {
     let records = recorded();
     let run = records[0].run;
     let exported = Exported::of(holding(&records), run, &[]);
-    let other = Place::new();
+    let other = CliHarness::new();
     crafted(&other.journal());
-    let import = |flags: &[&str]| exported.tell(&other, "import", flags).whole();
+    let import = |flags: &[&str]| exported.run_on_copy(&other, "import", flags).transcript();
     let signer = ["--signer", exported.key.as_str()];
     insta::assert_snapshot!("import", [import(&[]), import(&signer), import(&signer)].concat());
-    let history = |place: &Place| place.windlass(&["history", &run.to_string(), "-o", "json"]).out;
-    assert_eq!(history(&other), history(&exported.place));
+    let history = |cli: &CliHarness| cli.windlass(&["history", &run.to_string(), "-o", "json"]).out;
+    assert_eq!(history(&other), history(&exported.cli));
     assert_eq!(other.windlass(&["verify"]).code, 0);
     let again = Exported::of(other, run, &[]);
-    assert_eq!(said(&again.file), said(&exported.file));
+    assert_eq!(contents(&again.file), contents(&exported.file));
     assert_ne!(again.key, exported.key);
 }
 
 #[test]
 fn what_may_not_become_part_of_a_journal_is_refused() {
     let crafted_with = |number: u8, flags: &[&str]| {
-        let place = Place::new();
-        crafted(&place.journal());
-        Exported::of(place, id(number), flags)
+        let cli = CliHarness::new();
+        crafted(&cli.journal());
+        Exported::of(cli, id(number), flags)
     };
-    let refused = |exported: &Exported, other: &Place| {
-        let count = |place: &Place| place.windlass(&["verify"]).out;
+    let refused = |exported: &Exported, other: &CliHarness| {
+        let count = |cli: &CliHarness| cli.windlass(&["verify"]).out;
         let before = count(other);
-        let said = exported.tell(other, "import", &["--signer", &exported.key]);
-        assert_eq!(count(other), before, "{}", said.whole());
-        assert!(!other.journal().join("import.json").exists(), "{}", said.whole());
-        said.whole()
+        let reported = exported.run_on_copy(other, "import", &["--signer", &exported.key]);
+        assert_eq!(count(other), before, "{}", reported.transcript());
+        assert!(!other.journal().join("import.json").exists(), "{}", reported.transcript());
+        reported.transcript()
     };
-    let other = Place::new();
+    let other = CliHarness::new();
     let mut journal = open(&other.journal());
     let differs = Event::RunFailed { error: "something else".to_owned() };
     append(&mut journal, id(5), 1, vec![(23_000, started()), (23_005, differs)]);
@@ -206,8 +206,8 @@ fn what_may_not_become_part_of_a_journal_is_refused() {
     insta::assert_snapshot!("import_refused", text.concat());
     let held = open(&other.journal());
     let exported = crafted_with(1, &[]);
-    let said = exported.tell(&other, "import", &["--signer", &exported.key]);
-    assert_eq!(said.code, 5, "{}", said.whole());
+    let reported = exported.run_on_copy(&other, "import", &["--signer", &exported.key]);
+    assert_eq!(reported.code, 5, "{}", reported.transcript());
     drop(held);
 }
 
@@ -222,58 +222,65 @@ fn a_run_whose_import_was_cut_off_is_not_driven_before_it_is_whole() {
     std::fs::write(&mark, serde_json::json!({"run": run, "finish": format!("windlass import {from}")}).to_string())
         .expect("it can be written");
     for args in [vec!["resume".to_owned()], vec!["resume".to_owned(), run.to_string()]] {
-        let said = other.windlass(&args.iter().map(String::as_str).collect::<Vec<_>>());
+        let reported = other.windlass(&args.iter().map(String::as_str).collect::<Vec<_>>());
         let expect = format!("error: the import of run {run:#} was interrupted, so its history may be incomplete\n");
-        assert_eq!((said.code, said.err), (3, format!("{expect}next: windlass import {from}\n")));
+        assert_eq!((reported.code, reported.err), (3, format!("{expect}next: windlass import {from}\n")));
     }
     let another = Exported::crafted(5);
-    assert_eq!(another.tell(&other, "import", &["--signer", &another.key]).code, 3, "one at a time");
-    let said = exported.tell(&other, "import", &["--signer", &exported.key]);
-    assert_eq!((said.code, mark.exists()), (0, false), "{}", said.whole());
+    assert_eq!(another.run_on_copy(&other, "import", &["--signer", &another.key]).code, 3, "one at a time");
+    let reported = exported.run_on_copy(&other, "import", &["--signer", &exported.key]);
+    assert_eq!((reported.code, mark.exists()), (0, false), "{}", reported.transcript());
     assert_eq!(other.windlass(&["resume"]).err, "no run is open; `windlass list` shows all runs\n");
 }
 
 #[test]
 fn redaction_is_said_and_leaves_place_and_order_proven() {
-    let place = Place::new();
-    let mut journal = open(&place.journal());
+    let cli = CliHarness::new();
+    let mut journal = open(&cli.journal());
     let note = |text: &str| Event::NoteAdded { by: "ana".to_owned(), text: text.to_owned() };
     let events = [started(), resumed(1), note("logged in with password=hunter2-x"), note("hunter2-x for ACME"), note("hm")];
     append(&mut journal, id(1), 1, (0..).zip(events).collect());
     Box::new(journal).close().expect("the journal closes");
-    let exported = Exported::of(place, id(1), &["--redact", "ACME"]);
+    let exported = Exported::of(cli, id(1), &["--redact", "ACME"]);
     let text = std::fs::read_to_string(&exported.file).expect("it is there");
     assert!(!text.contains("hunter2") && !text.contains("ACME") && text.contains("logged in with password=REDACTED-2"), "{text}");
-    let words = [exported.tell(&exported.place, "verify", &[]).whole(), exported.tell(&exported.place, "replay", &[]).whole()];
+    let words = [
+        exported.run_on_copy(&exported.cli, "verify", &[]).transcript(),
+        exported.run_on_copy(&exported.cli, "replay", &[]).transcript(),
+    ];
     insta::assert_snapshot!("file_redacted", words.concat());
     let refused = |flags: &[&str]| {
-        let file = exported.place.path("other.jsonl");
-        let said = exported.place.windlass(&[&["export", &id(1).to_string(), &file.display().to_string()], flags].concat());
-        assert!(!file.exists(), "{}", said.whole());
-        said.whole()
+        let file = exported.cli.path("other.jsonl");
+        let reported = exported.cli.windlass(&[&["export", &id(1).to_string(), &file.display().to_string()], flags].concat());
+        assert!(!file.exists(), "{}", reported.transcript());
+        reported.transcript()
     };
     let text = [refused(&["--redact", "NoteAdded"]), refused(&["--redact", ""]), refused(&["--redact", "x", "--no-redact"])];
     insta::assert_snapshot!("export_refused", text.concat());
-    let whole = exported.place.windlass(&["export", &id(1).to_string(), "--no-redact"]);
+    let whole = exported.cli.windlass(&["export", &id(1).to_string(), "--no-redact"]);
     assert!(whole.code == 0 && whole.out.contains("hunter2-x for ACME"));
 }
 
 #[test]
 fn a_damaged_journal_is_exported_as_far_as_it_is_good() {
-    let place = Place::new();
-    crafted(&place.journal());
-    let segment = place.journal().join("log/00000001.seg");
+    let cli = CliHarness::new();
+    crafted(&cli.journal());
+    let segment = cli.journal().join("log/00000001.seg");
     let mut bytes = std::fs::read(&segment).expect("the segment is there");
     let at = bytes.windows(16).position(|window| window == b"graphs are quiet").expect("run 1 was approved for that");
     bytes[at] ^= 1;
     std::fs::write(&segment, bytes).expect("it can be written");
-    let file = place.path("run.jsonl");
-    let said = place.windlass(&["export", &id(1).to_string(), &file.display().to_string()]);
-    assert_eq!(said.code, 6, "{}", said.whole());
-    let said = place.windlass(&["verify", &file.display().to_string()]);
-    assert!(said.code == 0 && said.out.starts_with("16 events of run "), "{}", said.whole());
-    assert!(said.out.contains("incomplete, its journal was damaged: the journal is damaged at record 17"), "{}", said.out);
-    assert_eq!(place.windlass(&["import", &file.display().to_string()]).code, 2);
+    let file = cli.path("run.jsonl");
+    let reported = cli.windlass(&["export", &id(1).to_string(), &file.display().to_string()]);
+    assert_eq!(reported.code, 6, "{}", reported.transcript());
+    let reported = cli.windlass(&["verify", &file.display().to_string()]);
+    assert!(reported.code == 0 && reported.out.starts_with("16 events of run "), "{}", reported.transcript());
+    assert!(
+        reported.out.contains("incomplete, its journal was damaged: the journal is damaged at record 17"),
+        "{}",
+        reported.out
+    );
+    assert_eq!(cli.windlass(&["import", &file.display().to_string()]).code, 2);
 }
 
 /// So many events are exported within a limit on memory that a fraction of them would break.
@@ -282,8 +289,8 @@ const LIMIT_KIB: u64 = 40 * 1024;
 
 #[test]
 fn memory_does_not_grow_with_the_history() {
-    let place = Place::new();
-    let mut journal = open(&place.journal());
+    let cli = CliHarness::new();
+    let mut journal = open(&cli.journal());
     let note = "n".repeat(800);
     append(&mut journal, id(1), 1, vec![(0, started()), (0, scheduled(0, "await-pool", Effect::Observe, "wait"))]);
     let mut seq = 3;
@@ -297,10 +304,10 @@ fn memory_does_not_grow_with_the_history() {
         seq = next;
     }
     drop(journal);
-    let file = place.path("run.jsonl");
+    let file = cli.path("run.jsonl");
     let limited = |args: &[&str]| {
         let name = env!("CARGO_BIN_EXE_windlass");
-        let script = format!("ulimit -d {LIMIT_KIB} && exec {name} --journal {} {}", place.journal().display(), args.join(" "));
+        let script = format!("ulimit -d {LIMIT_KIB} && exec {name} --journal {} {}", cli.journal().display(), args.join(" "));
         let output = std::process::Command::new("sh").args(["-c", &script]).output().expect("it runs");
         assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
     };
@@ -313,7 +320,7 @@ fn memory_does_not_grow_with_the_history() {
 #[test]
 fn the_events_of_a_run_are_the_same_in_the_journal_and_in_the_file() {
     let exported = Exported::crafted(1);
-    let mut journal = open(&exported.place.journal());
+    let mut journal = open(&exported.cli.journal());
     let mut events = Vec::new();
     let keep = &mut |record: Record| {
         events.push([
@@ -324,5 +331,5 @@ fn the_events_of_a_run_are_the_same_in_the_journal_and_in_the_file() {
         ControlFlow::Continue(())
     };
     journal.replay(id(1), keep).expect("it is readable");
-    assert_eq!(said(&exported.file), events);
+    assert_eq!(contents(&exported.file), events);
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use windlass_engine::journal::{Journal, JournalReader};
 use windlass_engine::{Effect, Event, Json, NewEvent, RunId};
 
-use crate::support::{Place, append, crafted, id, open};
+use crate::support::{CliHarness, append, crafted, id, open};
 
 /// A run that an earlier build left in the middle of its way.
 fn half_way() -> PathBuf {
@@ -13,8 +13,8 @@ fn half_way() -> PathBuf {
 }
 
 /// Takes a recorded run into the journal of a place.
-fn bring(place: &Place, from: &Path) -> RunId {
-    let mut journal = open(&place.journal());
+fn bring(cli: &CliHarness, from: &Path) -> RunId {
+    let mut journal = open(&cli.journal());
     let records = JournalReader::open(from).expect("it is there").records().map(|record| record.expect("it is whole"));
     let events: Vec<NewEvent> =
         records.map(|record| NewEvent { run: record.run, seq: record.seq, at: record.at, event: record.event }).collect();
@@ -52,27 +52,27 @@ fn without_lines(text: &str) -> String {
 /// Seen to fail with a check that takes the lock, and with one that looks at the first run only.
 #[test]
 fn every_open_run_is_replayed_and_nothing_is_touched() {
-    let place = Place::new();
-    crafted(&place.journal());
-    let run = bring(&place, &half_way());
-    let before = files(&place.journal());
-    let said = place.windlass(&["check"]);
-    assert_eq!(files(&place.journal()), before, "it must change nothing");
-    assert_eq!(said.code, 3, "{}", said.whole());
-    insta::assert_snapshot!("check", without_lines(&said.whole()));
-    let held = open(&place.journal());
-    assert_eq!(place.windlass(&["check"]).code, 3, "it needs no lock");
+    let cli = CliHarness::new();
+    crafted(&cli.journal());
+    let run = bring(&cli, &half_way());
+    let before = files(&cli.journal());
+    let output = cli.windlass(&["check"]);
+    assert_eq!(files(&cli.journal()), before, "it must change nothing");
+    assert_eq!(output.code, 3, "{}", output.transcript());
+    insta::assert_snapshot!("check", without_lines(&output.transcript()));
+    let held = open(&cli.journal());
+    assert_eq!(cli.windlass(&["check"]).code, 3, "it needs no lock");
     drop(held);
-    let said = place.windlass(&["check", &run.to_string()]);
-    assert_eq!(said.code, 0, "{}", said.whole());
-    insta::assert_snapshot!("check_one", said.whole());
+    let output = cli.windlass(&["check", &run.to_string()]);
+    assert_eq!(output.code, 0, "{}", output.transcript());
+    insta::assert_snapshot!("check_one", output.transcript());
 }
 
 /// Seen to fail with open activities not looked up.
 #[test]
 fn what_this_binary_lacks_is_named() {
-    let place = Place::new();
-    let run = bring(&place, &half_way());
+    let cli = CliHarness::new();
+    let run = bring(&cli, &half_way());
     let started = |workflow: &str| Event::RunStarted {
         workflow: workflow.to_owned(),
         revision: 1,
@@ -81,7 +81,7 @@ fn what_this_binary_lacks_is_named() {
         cluster: None,
         by: "ana@bastion".to_owned(),
     };
-    let mut journal = open(&place.journal());
+    let mut journal = open(&cli.journal());
     append(&mut journal, id(1), 1, vec![(0, started("ovn-migration"))]);
     append(
         &mut journal,
@@ -90,9 +90,9 @@ fn what_this_binary_lacks_is_named() {
         vec![(1, started("ovn-migration")), (2, crate::support::scheduled(0, "kick-server", Effect::Once, "kick"))],
     );
     Box::new(journal).close().expect("the journal closes");
-    let said = place.windlass(&["check", "-o", "json"]);
-    assert_eq!(said.code, 3, "{}", said.whole());
-    let rows: serde_json::Value = serde_json::from_str(&said.out).expect("it is JSON");
+    let output = cli.windlass(&["check", "-o", "json"]);
+    assert_eq!(output.code, 3, "{}", output.transcript());
+    let rows: serde_json::Value = serde_json::from_str(&output.out).expect("it is JSON");
     let row = |run: RunId| rows.as_array().into_iter().flatten().find(|row| row["run"] == run.to_string()).cloned();
     assert_eq!(row(run).map(|row| row["verdict"].clone()), Some("replays".into()));
     let lacks = |run| row(run).map(|row| (row["verdict"].clone(), row["lacks"].clone(), row["build"].clone()));
@@ -103,8 +103,8 @@ fn what_this_binary_lacks_is_named() {
 
 #[test]
 fn without_an_open_run_all_is_well() {
-    let place = Place::new();
+    let cli = CliHarness::new();
     let done = vec![(0, crate::support::started()), (1, Event::RunFailed { error: "enough".to_owned() })];
-    append(&mut open(&place.journal()), id(1), 1, done);
-    insta::assert_snapshot!("check_none", place.windlass(&["check"]).whole());
+    append(&mut open(&cli.journal()), id(1), 1, done);
+    insta::assert_snapshot!("check_none", cli.windlass(&["check"]).transcript());
 }

@@ -1,18 +1,18 @@
 //! A damaged journal, word for word: what is good is printed, the damage is named with what to type, and a repair asks first.
 
-use crate::support::{Place, Said, crafted, id, open};
+use crate::support::{CliHarness, CommandOutput, crafted, id, open};
 
 /// A journal whose record 34, the cancellation of run 6, has a flipped bit; run 7 stands behind it.
-fn damaged() -> Place {
-    let place = Place::new();
-    crafted(&place.journal());
-    let segment = place.journal().join("log/00000001.seg");
+fn damaged() -> CliHarness {
+    let cli = CliHarness::new();
+    crafted(&cli.journal());
+    let segment = cli.journal().join("log/00000001.seg");
     let mut bytes = std::fs::read(&segment).expect("the segment is there");
     let text = b"window over";
     let at = bytes.windows(text.len()).position(|window| window == text).expect("run 6 was cancelled for that");
     bytes[at] ^= 1;
     std::fs::write(&segment, bytes).expect("the segment can be written");
-    place
+    cli
 }
 
 fn short(number: u8) -> String {
@@ -28,18 +28,18 @@ fn without_key(text: &str) -> String {
     }
 }
 
-fn transcript(place: &Place, calls: &[&[&str]]) -> String {
-    let typed = |args: &[&str]| args.join(" ").replace(&place.path("").display().to_string(), "PLACE/");
-    let call = |args: &&[&str]| format!("$ windlass {}\n{}\n", typed(args), without_key(&place.windlass(args).whole()));
+fn transcript(cli: &CliHarness, calls: &[&[&str]]) -> String {
+    let typed = |args: &[&str]| args.join(" ").replace(&cli.path("").display().to_string(), "PLACE/");
+    let call = |args: &&[&str]| format!("$ windlass {}\n{}\n", typed(args), without_key(&cli.windlass(args).transcript()));
     calls.iter().map(call).collect()
 }
 
 #[test]
 fn every_reader_prints_what_is_good_and_then_the_damage() {
-    let place = damaged();
-    let file = place.path("run.jsonl").display().to_string();
+    let cli = damaged();
+    let file = cli.path("run.jsonl").display().to_string();
     let text = transcript(
-        &place,
+        &cli,
         &[
             &["list"],
             &["list", "-o", "json"],
@@ -63,38 +63,38 @@ fn every_reader_prints_what_is_good_and_then_the_damage() {
 
 #[test]
 fn a_repair_shows_the_loss_asks_and_says_what_it_did() {
-    let place = damaged();
-    let before = std::fs::read(place.journal().join("log/00000001.seg")).expect("the segment is there");
+    let cli = damaged();
+    let before = std::fs::read(cli.journal().join("log/00000001.seg")).expect("the segment is there");
     let text = transcript(
-        &place,
+        &cli,
         &[&["repair"], &["repair", "-o", "json"], &["repair", "--yes"], &["repair", "--yes"], &["repair", "-o", "json"]],
     );
     insta::assert_snapshot!("repair", text);
-    let kept = std::fs::read(place.journal().join("log.damaged-1/00000001.seg")).expect("the damaged segment was kept");
+    let kept = std::fs::read(cli.journal().join("log.damaged-1/00000001.seg")).expect("the damaged segment was kept");
     assert!(kept == before, "what is moved aside is as it was");
-    let Said { out, code, .. } = place.windlass(&["verify"]);
+    let CommandOutput { out, code, .. } = cli.windlass(&["verify"]);
     assert_eq!((code, out.lines().next()), (0, Some("34 records of 6 runs in 1 segment, all valid")));
-    let explained = place.windlass(&["explain", &short(6)]).out;
+    let explained = cli.windlass(&["explain", &short(6)]).out;
     let on = format!("windlass unpause {:#}", id(6));
     assert!(explained.contains("windlass repair") && explained.contains(&on), "{explained}");
-    let resumed = place.windlass(&["resume", &short(6)]);
-    assert!(resumed.code == 3 && resumed.err.contains("was paused by windlass repair"), "{}", resumed.whole());
+    let resumed = cli.windlass(&["resume", &short(6)]);
+    assert!(resumed.code == 3 && resumed.err.contains("was paused by windlass repair"), "{}", resumed.transcript());
     // The records that can be read account for all that is lost, so no other open run is held up.
-    assert!(!place.windlass(&["explain", &short(2)]).out.contains("windlass repair"));
-    assert_eq!(place.windlass(&["status", &short(7)]).code, 4, "run 7 is lost whole");
+    assert!(!cli.windlass(&["explain", &short(2)]).out.contains("windlass repair"));
+    assert_eq!(cli.windlass(&["status", &short(7)]).code, 4, "run 7 is lost whole");
 }
 
 #[test]
 fn a_repair_leaves_a_held_journal_alone() {
-    let place = damaged();
+    let cli = damaged();
     // Whoever holds the lock is taken for a worker, whatever the log says.
-    let lock = std::fs::OpenOptions::new().write(true).open(place.journal().join("worker.lock")).expect("there was a worker");
-    lock.try_lock().expect("nobody holds it");
-    let before = std::fs::read(place.journal().join("log/00000001.seg")).expect("the segment is there");
-    let said = place.windlass(&["repair", "--yes"]);
-    assert_eq!(said.code, 5, "{}", said.whole());
-    assert!(before == std::fs::read(place.journal().join("log/00000001.seg")).expect("the segment is there"));
+    let lock = std::fs::OpenOptions::new().write(true).open(cli.journal().join("worker.lock")).expect("there was a worker");
+    lock.try_lock().expect("it is free");
+    let before = std::fs::read(cli.journal().join("log/00000001.seg")).expect("the segment is there");
+    let output = cli.windlass(&["repair", "--yes"]);
+    assert_eq!(output.code, 5, "{}", output.transcript());
+    assert!(before == std::fs::read(cli.journal().join("log/00000001.seg")).expect("the segment is there"));
     drop(lock);
-    assert_eq!(place.windlass(&["repair", "--yes"]).code, 0);
-    drop(open(&place.journal()));
+    assert_eq!(cli.windlass(&["repair", "--yes"]).code, 0);
+    drop(open(&cli.journal()));
 }

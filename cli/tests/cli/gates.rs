@@ -1,32 +1,32 @@
 //! What a person is asked at a gate, on a terminal.
 
-use crate::support::Place;
+use crate::support::CliHarness;
 
 /// Catches: "n not tonight" ends the maintenance for good, and "later" leaves people waiting for another question.
 #[test]
 fn no_at_a_gate_says_what_it_ends_and_asks_again() {
-    let place = Place::new();
-    let said = place.on_terminal(&["rehearse", "eus-update", "--ask"], "perhaps\nn not tonight\nl\n");
+    let cli = CliHarness::new();
+    let output = cli.on_terminal(&["rehearse", "eus-update", "--ask"], "perhaps\nn not tonight\nl\n");
     let order = [
         "Approve? [y]es, [n]o (ends the run), [l]ater (exit; resume asks again)",
         "please answer y, n or l",
         "This ends the run permanently",
         "Progress is saved",
     ];
-    let mut rest = said.out.as_str();
+    let mut rest = output.out.as_str();
     for part in order {
-        rest = rest.split_once(part).unwrap_or_else(|| panic!("no {part:?} in:\n{}", said.out)).1;
+        rest = rest.split_once(part).unwrap_or_else(|| panic!("no {part:?} in:\n{}", output.out)).1;
     }
-    assert_eq!(said.code, 3, "{}", said.out);
-    let list = place.windlass(&["list"]).out;
+    assert_eq!(output.code, 3, "{}", output.out);
+    let list = cli.windlass(&["list"]).out;
     assert!(list.contains("waiting"), "{list}");
 }
 
 #[test]
 fn a_second_yes_ends_the_run_for_the_reason_that_was_given_first() {
-    let place = Place::new();
-    let said = place.on_terminal(&["rehearse", "eus-update", "--ask"], "n not tonight\ny\n");
-    assert_eq!(said.code, 1, "{}", said.out);
-    let history = place.windlass(&["history"]).out;
+    let cli = CliHarness::new();
+    let output = cli.on_terminal(&["rehearse", "eus-update", "--ask"], "n not tonight\ny\n");
+    assert_eq!(output.code, 1, "{}", output.out);
+    let history = cli.windlass(&["history"]).out;
     assert!(history.contains("not tonight"), "{history}");
 }

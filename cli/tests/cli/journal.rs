@@ -2,12 +2,12 @@
 
 use windlass_engine::{CommandId, Effect, Event, Json};
 
-use crate::support::{Place, append, crafted, held, id, open, started};
+use crate::support::{CliHarness, append, crafted, held, id, open, started};
 
-fn place() -> Place {
-    let place = Place::new();
-    crafted(&place.journal());
-    place
+fn cli() -> CliHarness {
+    let cli = CliHarness::new();
+    crafted(&cli.journal());
+    cli
 }
 
 /// The last eight characters of a crafted run's id.
@@ -18,7 +18,7 @@ fn short(number: u8) -> String {
 
 fn check(name: &str, args: &[&str]) {
     insta::with_settings!({ description => format!("windlass {}", args.join(" ")), omit_expression => true }, {
-        insta::assert_snapshot!(name, place().windlass(args).whole());
+        insta::assert_snapshot!(name, cli().windlass(args).transcript());
     });
 }
 
@@ -41,13 +41,13 @@ fn status_shows_what_a_run_waits_for() {
 /// Seen to fail with: runs that have ended left out.
 #[test]
 fn leftovers_show_what_is_out() {
-    let place = place();
+    let cli = cli();
     let failed = Event::RunFailed { error: "pool worker could not be asked".to_owned() };
-    append(&mut open(&place.journal()), id(8), 1, vec![(26_000, started()), (26_001, held(0)), (26_005, failed)]);
-    insta::assert_snapshot!("leftovers", place.windlass(&["leftovers"]).whole());
-    insta::assert_snapshot!("leftovers_json", place.windlass(&["leftovers", "-o", "json"]).whole());
-    let nothing = Place::new().windlass(&["leftovers"]);
-    assert_eq!((nothing.code, nothing.out.as_str()), (0, ""), "{}", nothing.whole());
+    append(&mut open(&cli.journal()), id(8), 1, vec![(26_000, started()), (26_001, held(0)), (26_005, failed)]);
+    insta::assert_snapshot!("leftovers", cli.windlass(&["leftovers"]).transcript());
+    insta::assert_snapshot!("leftovers_json", cli.windlass(&["leftovers", "-o", "json"]).transcript());
+    let nothing = CliHarness::new().windlass(&["leftovers"]);
+    assert_eq!((nothing.code, nothing.out.as_str()), (0, ""), "{}", nothing.transcript());
 }
 
 #[test]
@@ -60,18 +60,19 @@ fn history_reads_like_a_logbook() {
 /// Catches: `--follow` waits for a worker that there is not.
 #[test]
 fn following_a_run_that_is_not_running_ends_at_once() {
-    let said = place().windlass(&["history", &short(7), "--follow"]);
-    assert_eq!((said.code, said.out.lines().count()), (3, 3), "{}", said.whole());
-    assert_eq!(said.err, "run 77777777 is not running\nnext: windlass resume 77777777\n");
+    let reported = cli().windlass(&["history", &short(7), "--follow"]);
+    assert_eq!((reported.code, reported.out.lines().count()), (3, 3), "{}", reported.transcript());
+    assert_eq!(reported.err, "run 77777777 is not running\nnext: windlass resume 77777777\n");
 }
 
 #[test]
 fn history_is_shown_from_where_it_was_asked_for() {
-    let place = place();
+    let cli = cli();
     let lines = |args: &[&str]| {
-        let said = place.windlass(&[&["history", "11111111"], args].concat());
-        assert_eq!(said.code, 0, "{}", said.whole());
-        said.out
+        let reported = cli.windlass(&[&["history", "11111111"], args].concat());
+        assert_eq!(reported.code, 0, "{}", reported.transcript());
+        reported
+            .out
             .lines()
             .filter(|line| !line.starts_with(' '))
             .map(|line| line.chars().take(17).collect())
@@ -82,16 +83,16 @@ fn history_is_shown_from_where_it_was_asked_for() {
     assert_eq!(lines(&["--since", "2026-03-03 02:01", "--lines", "2"]), end);
     assert_eq!(lines(&["--since", "2026-03-03T02:01:41Z"]), end);
     assert_eq!(lines(&["--since", "2h"]), Vec::<String>::new());
-    let objects = place.windlass(&["history", "11111111", "-n", "1", "-o", "json"]).out;
+    let objects = cli.windlass(&["history", "11111111", "-n", "1", "-o", "json"]).out;
     assert!(objects.contains("\"seq\":19,") && objects.lines().count() == 1, "{objects}");
-    let wrong = place.windlass(&["history", "--since", "soon"]);
-    assert!(wrong.code == 2 && wrong.err.contains("is not a valid time"), "{}", wrong.whole());
+    let wrong = cli.windlass(&["history", "--since", "soon"]);
+    assert!(wrong.code == 2 && wrong.err.contains("is not a valid time"), "{}", wrong.transcript());
 }
 
 /// What only developers want to know, and the watch over deadlines beside the work, fill no logbook.
 #[test]
 fn a_logbook_has_what_people_look_for() {
-    let place = Place::new();
+    let cli = CliHarness::new();
     let asked = |number: u32, activity: &str| crate::support::scheduled(number, activity, Effect::Observe, activity);
     let sleep = Event::TimerStarted {
         command: CommandId(3),
@@ -114,10 +115,10 @@ fn a_logbook_has_what_people_look_for() {
         Event::RunCompleted { output: Json::of(&report).expect("it is JSON") },
     ];
     let events = std::iter::once(started()).chain(events).map(|event| (0, event)).collect();
-    append(&mut open(&place.journal()), id(1), 1, events);
+    append(&mut open(&cli.journal()), id(1), 1, events);
     let words = |args: &[&str]| {
-        let said = place.windlass(args);
-        said.out.lines().skip(1).map(|line| line.chars().skip(22).collect::<String>() + "\n").collect::<String>()
+        let reported = cli.windlass(args);
+        reported.out.lines().skip(1).map(|line| line.chars().skip(22).collect::<String>() + "\n").collect::<String>()
     };
     insta::assert_snapshot!("logbook", words(&["history"]));
     insta::assert_snapshot!("logbook_all", words(&["history", "--all"]));
@@ -126,23 +127,23 @@ fn a_logbook_has_what_people_look_for() {
 /// Catches: times of the machine beside times in UTC.
 #[test]
 fn all_times_are_in_one_zone_that_is_named() {
-    let place = Place::new();
+    let cli = CliHarness::new();
     let failed = Event::RunFailed { error: "the API server is away since 2026-03-02 21:34:50Z".to_owned() };
-    append(&mut open(&place.journal()), id(1), 1, vec![(0, started()), (3600, failed)]);
-    let said = |args: &[&str]| {
-        let output = place.command(args).env("TZ", "Europe/Berlin").output().expect("the binary runs");
+    append(&mut open(&cli.journal()), id(1), 1, vec![(0, started()), (3600, failed)]);
+    let reported = |args: &[&str]| {
+        let output = cli.command(args).env("TZ", "Europe/Berlin").output().expect("the binary runs");
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
-    let history = said(&["history"]);
+    let history = reported(&["history"]);
     assert!(history.starts_with("── 2026-03-02 CET ──\n22:00:00 "), "{history}");
     assert!(history.ends_with("failed: the API server is away since 2026-03-02 22:34 CET\n"), "{history}");
-    let list = said(&["list"]);
+    let list = reported(&["list"]);
     assert!(list.contains("STARTED (CET)") && list.contains("2026-03-02 22:00 "), "{list}");
 }
 
 #[test]
 fn a_run_need_not_be_named_where_one_is_open() {
-    let place = Place::new();
+    let cli = CliHarness::new();
     let wait = crate::support::scheduled(7, "await-pool", Effect::Observe, "wait until every node of pool worker is back");
     let gate = |command| Event::GateOpened {
         command: CommandId(command),
@@ -150,10 +151,15 @@ fn a_run_need_not_be_named_where_one_is_open() {
         text: "Unpause pool worker?".to_owned(),
         site: String::new(),
     };
-    append(&mut open(&place.journal()), id(1), 1, vec![(0, started()), (1, wait), (2, gate(8))]);
+    append(&mut open(&cli.journal()), id(1), 1, vec![(0, started()), (1, wait), (2, gate(8))]);
     let check = |args: &[&str], code: i32, expect: &str| {
-        let said = place.windlass(args);
-        assert_eq!((said.code, said.err.lines().next().unwrap_or_default()), (code, expect), "{args:?}: {}", said.whole());
+        let reported = cli.windlass(args);
+        assert_eq!(
+            (reported.code, reported.err.lines().next().unwrap_or_default()),
+            (code, expect),
+            "{args:?}: {}",
+            reported.transcript()
+        );
     };
     check(
         &["pause", "--reason", "storage is being moved"],
@@ -171,7 +177,7 @@ fn a_run_need_not_be_named_where_one_is_open() {
     check(&["approve", "release-pool-worker"], 0, "| Unpause pool worker?");
     check(&["approve"], 4, "error: run 11111111 has no open gate");
     check(&["cancel"], 0, "run 11111111: cancellation recorded");
-    append(&mut open(&place.journal()), id(2), 1, vec![(0, started())]);
+    append(&mut open(&cli.journal()), id(2), 1, vec![(0, started())]);
     check(&["cancel"], 2, "error: 2 runs are open: 11111111, 22222222");
 }
 
@@ -184,26 +190,30 @@ fn explain_says_why_and_what_to_type() {
 
 #[test]
 fn export_writes_the_events_as_they_stand() {
-    let place = place();
-    let file = place.path("run.jsonl").display().to_string();
-    let said = place.windlass(&["export", &short(1), &file]);
-    assert!(said.code == 0 && said.err.starts_with("19 events written to PLACE/run.jsonl\n"), "{}", said.whole());
+    let cli = cli();
+    let file = cli.path("run.jsonl").display().to_string();
+    let reported = cli.windlass(&["export", &short(1), &file]);
+    assert!(
+        reported.code == 0 && reported.err.starts_with("19 events written to PLACE/run.jsonl\n"),
+        "{}",
+        reported.transcript()
+    );
     let text = std::fs::read_to_string(&file).expect("it is there");
     assert_eq!(text.lines().count(), 21, "a header, the events, a trailer");
-    assert_eq!(place.windlass(&["export", &short(1)]).out, text, "the same on stdout");
-    assert_eq!(place.windlass(&["export", &short(1), &file]).code, 2, "it must not overwrite");
+    assert_eq!(cli.windlass(&["export", &short(1)]).out, text, "the same on stdout");
+    assert_eq!(cli.windlass(&["export", &short(1), &file]).code, 2, "it must not overwrite");
 }
 
 #[test]
 fn verify_counts_what_is_good() {
-    let said = place().windlass(&["verify"]);
-    assert_eq!((said.code, said.out.lines().next()), (0, Some("37 records of 7 runs in 1 segment, all valid")));
+    let reported = cli().windlass(&["verify"]);
+    assert_eq!((reported.code, reported.out.lines().next()), (0, Some("37 records of 7 runs in 1 segment, all valid")));
 }
 
 #[test]
 fn decisions_are_recorded_without_a_worker() {
-    let place = place();
-    let tell = |args: &[&str]| place.windlass(args).whole();
+    let cli = cli();
+    let tell = |args: &[&str]| cli.windlass(args).transcript();
     let text = [
         tell(&["approve", &short(2), "release-pool-worker", "--reason", "graphs are quiet"]),
         tell(&["approve", &short(2), "release-pool-worker"]),
@@ -217,7 +227,7 @@ fn decisions_are_recorded_without_a_worker() {
 
 #[test]
 fn a_part_of_an_id_must_mean_one_run() {
-    let code = |part: &str| place().windlass(&["status", part]).code;
+    let code = |part: &str| cli().windlass(&["status", part]).code;
     assert_eq!(code(&id(1).to_string()), 0);
     assert_eq!(code(&short(1).to_uppercase()), 0);
     assert_eq!(code("1111"), 0);
@@ -228,21 +238,21 @@ fn a_part_of_an_id_must_mean_one_run() {
 
 #[test]
 fn a_held_journal_is_left_to_its_worker() {
-    let place = place();
-    let held = open(&place.journal());
-    let said = place.windlass(&["approve", &short(2), "release-pool-worker"]);
-    assert_eq!(said.code, 5, "{}", said.err);
-    assert!(said.err.contains(&format!("pid {}", std::process::id())), "{}", said.err);
-    assert!(said.err.lines().last().is_some_and(|line| line.starts_with("next: ")), "{}", said.err);
+    let cli = cli();
+    let held = open(&cli.journal());
+    let reported = cli.windlass(&["approve", &short(2), "release-pool-worker"]);
+    assert_eq!(reported.code, 5, "{}", reported.err);
+    assert!(reported.err.contains(&format!("pid {}", std::process::id())), "{}", reported.err);
+    assert!(reported.err.lines().last().is_some_and(|line| line.starts_with("next: ")), "{}", reported.err);
     // Readers need no lock.
-    assert_eq!(place.windlass(&["list"]).code, 0);
+    assert_eq!(cli.windlass(&["list"]).code, 0);
     drop(held);
 }
 
 #[test]
 fn a_damaged_journal_stays_readable_up_to_the_damage() {
-    let place = place();
-    let segment = place.journal().join("log/00000001.seg");
+    let cli = cli();
+    let segment = cli.journal().join("log/00000001.seg");
     let mut bytes = std::fs::read(&segment).expect("the segment is there");
     let place_of = |bytes: &[u8], text: &str| bytes.windows(text.len()).position(|window| window == text.as_bytes());
     let flip = place_of(&bytes, "window over").expect("run 6 was cancelled for that");
@@ -256,17 +266,22 @@ fn a_damaged_journal_stays_readable_up_to_the_damage() {
         &["approve", &short(2), "release-pool-worker"],
     ];
     for args in commands {
-        let said = place.windlass(args);
-        assert_eq!(said.code, if args[0] == "history" && args[1] == short(1) { 0 } else { 6 }, "{args:?}: {}", said.whole());
-        assert!(said.code == 0 || said.err.contains("damaged at record 34"), "{args:?}: {}", said.err);
+        let reported = cli.windlass(args);
+        assert_eq!(
+            reported.code,
+            if args[0] == "history" && args[1] == short(1) { 0 } else { 6 },
+            "{args:?}: {}",
+            reported.transcript()
+        );
+        assert!(reported.code == 0 || reported.err.contains("damaged at record 34"), "{args:?}: {}", reported.err);
     }
-    let list = place.windlass(&["list"]);
+    let list = cli.windlass(&["list"]);
     assert_eq!(list.out.lines().count(), 7, "the header, and six runs before the damage: {}", list.out);
 }
 
 #[test]
 fn no_journal_is_no_error_for_a_list() {
-    let place = Place::new();
-    insta::assert_snapshot!("no_journal_list", place.windlass(&["list", "-o", "json"]).whole());
-    insta::assert_snapshot!("no_journal_status", place.windlass(&["status", "deadbeef"]).whole());
+    let cli = CliHarness::new();
+    insta::assert_snapshot!("no_journal_list", cli.windlass(&["list", "-o", "json"]).transcript());
+    insta::assert_snapshot!("no_journal_status", cli.windlass(&["status", "deadbeef"]).transcript());
 }

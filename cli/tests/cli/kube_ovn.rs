@@ -6,35 +6,35 @@ use std::time::{Duration, Instant};
 
 use windlass_sim::kube_ovn::real;
 
-use crate::support::Place;
+use crate::support::CliHarness;
 
 /// Seen to fail with a shape that is not told of its hazards.
 #[test]
 fn hazards_of_ovn_central_stop_a_rehearsal() {
-    for (hazard, said) in
+    for (hazard, output) in
         [("F50", "kube-ovn#6363"), ("F51", "no route to host"), ("F52", "plan again"), ("F57", "172.18.255.250")]
     {
-        let place = Place::new();
-        let rehearsed = place.windlass(&["rehearse", "ovn-central-replace", "--faults", hazard]);
-        assert_eq!(rehearsed.code, 1, "{hazard}: {}", rehearsed.whole());
-        assert!(rehearsed.whole().contains(said), "{hazard}: {}", rehearsed.whole());
+        let cli = CliHarness::new();
+        let rehearsed = cli.windlass(&["rehearse", "ovn-central-replace", "--faults", hazard]);
+        assert_eq!(rehearsed.code, 1, "{hazard}: {}", rehearsed.transcript());
+        assert!(rehearsed.transcript().contains(output), "{hazard}: {}", rehearsed.transcript());
     }
-    let place = Place::new();
-    let rehearsed = place.windlass(&["rehearse", "ovn-central-replace", "--faults", "F59"]);
-    assert_eq!(rehearsed.code, 2, "{}", rehearsed.whole());
+    let cli = CliHarness::new();
+    let rehearsed = cli.windlass(&["rehearse", "ovn-central-replace", "--faults", "F59"]);
+    assert_eq!(rehearsed.code, 2, "{}", rehearsed.transcript());
     assert!(rehearsed.err.contains("which restarts it"), "{}", rehearsed.err);
 }
 
 #[test]
 fn what_follows_kube_ovn_is_a_version_or_nothing() {
-    let place = Place::new();
-    let said = place.windlass(&["rehearse", "--kube-ovn", "ovn-central-replace"]);
-    assert_eq!(said.code, 2, "{}", said.whole());
-    assert!(said.err.contains("put --kube-ovn last"), "{}", said.err);
-    let said = place.windlass(&["rehearse", "ovn-central-replace", "--kube-ovn=v1.15.10"]);
-    assert!(said.code == 1 && said.err.contains("1.15.10"), "{}", said.whole());
-    let said = place.windlass(&["sim", "--dir", "served", "--raft", "real"]);
-    assert!(said.code == 2 && said.err.contains("--kube-ovn"), "{}", said.whole());
+    let cli = CliHarness::new();
+    let output = cli.windlass(&["rehearse", "--kube-ovn", "ovn-central-replace"]);
+    assert_eq!(output.code, 2, "{}", output.transcript());
+    assert!(output.err.contains("put --kube-ovn last"), "{}", output.err);
+    let output = cli.windlass(&["rehearse", "ovn-central-replace", "--kube-ovn=v1.15.10"]);
+    assert!(output.code == 1 && output.err.contains("1.15.10"), "{}", output.transcript());
+    let output = cli.windlass(&["sim", "--dir", "served", "--raft", "real"]);
+    assert!(output.code == 2 && output.err.contains("--kube-ovn"), "{}", output.transcript());
 }
 
 /// A simulated cluster as a process of its own, which ends with the test.
@@ -59,23 +59,23 @@ fn a_cluster_on_real_rafts_is_served_and_planned_on() {
         eprintln!("skipped, there is no real raft: {words}");
         return;
     }
-    let place = Place::new();
-    let dir = place.path("served");
-    let mut serve = place.command(&["sim", "--nodes", "3+1", "--raft", "real", "--speed", "20", "--kube-ovn"]);
+    let cli = CliHarness::new();
+    let dir = cli.path("served");
+    let mut serve = cli.command(&["sim", "--nodes", "3+1", "--raft", "real", "--speed", "20", "--kube-ovn"]);
     let mut served =
         Served(serve.arg("--dir").arg(&dir).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts"));
     let mut kubeconfig = String::new();
     BufReader::new(served.0.stdout.take().expect("a pipe")).read_line(&mut kubeconfig).expect("it says where its kubeconfig is");
     let plan =
         ["--kubeconfig", kubeconfig.trim(), "plan", "ovn-central-replace", "--node", "control-plane-2", "--with", "worker-0"];
-    let begun = Instant::now();
+    let started = Instant::now();
     let planned = loop {
-        let planned = place.windlass(&plan);
+        let planned = cli.windlass(&plan);
         if planned.code == 0 {
             break planned;
         }
-        assert!(begun.elapsed() < WHOLE_WITHIN, "{}", planned.whole());
+        assert!(started.elapsed() < WHOLE_WITHIN, "{}", planned.transcript());
         std::thread::sleep(Duration::from_millis(200));
     };
-    assert!(planned.out.contains("remove 127."), "real servers have addresses of loopback: {}", planned.whole());
+    assert!(planned.out.contains("remove 127."), "real servers have addresses of loopback: {}", planned.transcript());
 }

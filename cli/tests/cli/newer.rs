@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::support::{Place, crafted, id};
+use crate::support::{CliHarness, crafted, id};
 
 const SEGMENT_HEADER_BYTES: usize = 76;
 const RECORD_HEADER_BYTES: usize = 96;
@@ -104,8 +104,8 @@ fn arguments(command: &str) -> (Vec<String>, bool) {
 }
 
 /// The commands as the help lists them, so that none is forgotten.
-fn commands(place: &Place) -> Vec<String> {
-    let help = place.windlass(&["--help"]).out;
+fn commands(cli: &CliHarness) -> Vec<String> {
+    let help = cli.windlass(&["--help"]).out;
     let list = help.lines().skip_while(|line| !line.starts_with("Usage:")).skip(1).take_while(|line| *line != "Global options:");
     list.filter(|line| line.starts_with("  ") && !line.starts_with("   "))
         .filter_map(|line| line.split_whitespace().next().map(str::to_owned))
@@ -118,26 +118,30 @@ fn commands(place: &Place) -> Vec<String> {
 fn no_command_touches_the_journal_of_a_newer_windlass() {
     let newer: [(&str, Change); 3] = [("format 2", newer_format), ("codec 2", newer_codec), ("an unknown event", newer_event)];
     for (what, make) in newer {
-        let place = Place::new();
-        crafted(&place.journal());
-        std::fs::remove_dir_all(place.journal().join("store")).expect("the store is derived");
-        std::fs::remove_file(place.journal().join("worker.lock")).expect("nobody holds it");
-        let segment = place.journal().join("log/00000001.seg");
+        let cli = CliHarness::new();
+        crafted(&cli.journal());
+        std::fs::remove_dir_all(cli.journal().join("store")).expect("the store is derived");
+        std::fs::remove_file(cli.journal().join("worker.lock")).expect("it is free");
+        let segment = cli.journal().join("log/00000001.seg");
         let mut bytes = std::fs::read(&segment).expect("the segment is there");
         make(&mut bytes);
         std::fs::write(&segment, bytes).expect("the segment can be written");
-        let before = state_of(&place.journal());
-        let commands = commands(&place);
+        let before = state_of(&cli.journal());
+        let commands = commands(&cli);
         assert!(commands.len() > 20, "{commands:?}");
         for command in commands {
             let (words, reads) = arguments(&command);
             let words: Vec<&str> = std::iter::once(command.as_str()).chain(words.iter().map(String::as_str)).collect();
-            let said = place.windlass(&words);
-            assert!(state_of(&place.journal()) == before, "{what}: {words:?} changed the journal: {}", said.whole());
+            let output = cli.windlass(&words);
+            assert!(state_of(&cli.journal()) == before, "{what}: {words:?} changed the journal: {}", output.transcript());
             // A run before the first record that is not known can be shown.
-            if reads && !(said.code == 0 && matches!(command.as_str(), "status" | "history" | "explain" | "export")) {
-                assert_eq!(said.code, 6, "{what}: {words:?}: {}", said.whole());
-                assert!(said.err.contains("next: use the windlass that wrote this journal"), "{what}: {words:?}: {}", said.err);
+            if reads && !(output.code == 0 && matches!(command.as_str(), "status" | "history" | "explain" | "export")) {
+                assert_eq!(output.code, 6, "{what}: {words:?}: {}", output.transcript());
+                assert!(
+                    output.err.contains("next: use the windlass that wrote this journal"),
+                    "{what}: {words:?}: {}",
+                    output.err
+                );
             }
         }
     }

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use windlass_engine::{ActivityError, CommandId, Effect, Event, ParkReason, Timestamp};
 
-use crate::support::{Place, append, crafted, id, open};
+use crate::support::{CliHarness, append, crafted, id, open};
 
 /// The last eight characters of a crafted run's id.
 fn short(number: u8) -> String {
@@ -12,25 +12,25 @@ fn short(number: u8) -> String {
     id[id.len() - 8..].to_owned()
 }
 
-fn place() -> Place {
-    let place = Place::new();
-    crafted(&place.journal());
-    place
+fn cli() -> CliHarness {
+    let cli = CliHarness::new();
+    crafted(&cli.journal());
+    cli
 }
 
 /// Every call and what came of it.
-fn told(place: &Place, calls: &[&[&str]]) -> String {
+fn transcript_of(cli: &CliHarness, calls: &[&[&str]]) -> String {
     let mut text = String::new();
     for args in calls {
-        let said = place.windlass(args);
-        let _ = write!(text, "$ windlass {}\n{}{}(exit {})\n\n", args.join(" "), said.out, said.err, said.code);
+        let output = cli.windlass(args);
+        let _ = write!(text, "$ windlass {}\n{}{}(exit {})\n\n", args.join(" "), output.out, output.err, output.code);
     }
     text
 }
 
 /// The logbook without times and lengths of time, which count up to today.
-fn logbook(place: &Place, run: &str) -> String {
-    let said = place.windlass(&["history", run]).out;
+fn logbook(cli: &CliHarness, run: &str) -> String {
+    let output = cli.windlass(&["history", run]).out;
     let line = |line: &str| {
         let words: String = line.chars().skip(22).collect();
         match (words.find(" ("), words.find(" h): ").or(words.find(" d): "))) {
@@ -38,14 +38,14 @@ fn logbook(place: &Place, run: &str) -> String {
             _ => words + "\n",
         }
     };
-    said.lines().filter(|line| !line.starts_with('─')).map(line).collect()
+    output.lines().filter(|line| !line.starts_with('─')).map(line).collect()
 }
 
 #[test]
 fn overrides_are_recorded_with_a_name_and_a_reason() {
-    let place = place();
+    let cli = cli();
     let set = crate::support::scheduled(4, "set-channel", Effect::Declare, "set the channel to eus-4.18");
-    append(&mut open(&place.journal()), id(8), 1, vec![(30_000, crate::support::started()), (30_001, set)]);
+    append(&mut open(&cli.journal()), id(8), 1, vec![(30_000, crate::support::started()), (30_001, set)]);
     let (parked, running, cut_off) = (short(3), short(7), short(8));
     let result = r#"{"channel":"eus-4.18","before":"stable-4.16"}"#;
     let calls: [&[&str]; 9] = [
@@ -59,8 +59,8 @@ fn overrides_are_recorded_with_a_name_and_a_reason() {
         &["unpause", &running],
         &["mark-done", &cut_off, "4", "--evidence", "spec.channel reads so", "--result", result, "--reason", "set by hand"],
     ];
-    insta::assert_snapshot!("overrides", without_moments(&told(&place, &calls)));
-    insta::assert_snapshot!("overrides_logbook", [parked, running, cut_off].map(|run| logbook(&place, &run)).join("---\n"));
+    insta::assert_snapshot!("overrides", without_moments(&transcript_of(&cli, &calls)));
+    insta::assert_snapshot!("overrides_logbook", [parked, running, cut_off].map(|run| logbook(&cli, &run)).join("---\n"));
 }
 
 /// What happened just now has another time on each run of the test.
@@ -79,7 +79,7 @@ fn chrono_now() -> chrono::DateTime<chrono::Utc> {
 
 #[test]
 fn what_does_not_fit_the_run_is_refused_and_nothing_is_recorded() {
-    let place = place();
+    let cli = cli();
     let (waiting, exhausted, ended, running) = (short(2), short(3), short(1), short(7));
     let calls: [&[&str]; 12] = [
         &["retry", &waiting, "2", "--reason", "r"],
@@ -95,13 +95,13 @@ fn what_does_not_fit_the_run_is_refused_and_nothing_is_recorded() {
         &["approve", &waiting, "release-pool-worker", "--plan", "0123456789abcdef"],
         &["note", &running, ""],
     ];
-    insta::assert_snapshot!("overrides_refused", told(&place, &calls));
-    assert!(place.windlass(&["verify"]).out.starts_with("37 records"), "a refusal was recorded");
+    insta::assert_snapshot!("overrides_refused", transcript_of(&cli, &calls));
+    assert!(cli.windlass(&["verify"]).out.starts_with("37 records"), "a refusal was recorded");
 }
 
 #[test]
 fn a_step_in_doubt_is_never_offered_what_would_repeat_it() {
-    let place = Place::new();
+    let cli = CliHarness::new();
     let error = ActivityError::transient("conflict", "the pool changed");
     let run = id(8);
     let asked = crate::support::scheduled(1, "request-update", Effect::Once, "ask the cluster to update to 4.17.11");
@@ -115,6 +115,6 @@ fn a_step_in_doubt_is_never_offered_what_would_repeat_it() {
     };
     let events =
         vec![(0, crate::support::started()), (1, asked), (2, doubt), (2, pool), (3, retry), (4, Event::RunParked { why })];
-    append(&mut open(&place.journal()), run, 1, events);
-    insta::assert_snapshot!("overrides_explain_in_doubt", place.windlass(&["explain", &short(8)]).whole());
+    append(&mut open(&cli.journal()), run, 1, events);
+    insta::assert_snapshot!("overrides_explain_in_doubt", cli.windlass(&["explain", &short(8)]).transcript());
 }

@@ -1,14 +1,14 @@
 //! A rehearsal ends with the same report each time, and with everything given back.
 
-use crate::support::Place;
+use crate::support::CliHarness;
 
 #[test]
 fn a_rehearsal_is_the_same_each_time() {
     let report = || {
-        let place = Place::new();
-        let said = place.windlass(&["rehearse", "eus-update"]);
-        assert_eq!(said.code, 0, "{}", said.whole());
-        (said.out, place.windlass(&["list"]).out)
+        let cli = CliHarness::new();
+        let reported = cli.windlass(&["rehearse", "eus-update"]);
+        assert_eq!(reported.code, 0, "{}", reported.transcript());
+        (reported.out, cli.windlass(&["list"]).out)
     };
     let (out, list) = report();
     assert_eq!(report(), (out.clone(), list.clone()));
@@ -17,19 +17,20 @@ fn a_rehearsal_is_the_same_each_time() {
 
 #[test]
 fn a_rehearsal_that_is_to_ask_stops_at_its_gates() {
-    let place = Place::new();
-    let said = place.windlass(&["rehearse", "eus-update", "--ask"]);
-    assert_eq!(said.code, 3, "{}", said.whole());
-    assert!(said.err.contains("next: windlass approve"), "{}", said.err);
+    let cli = CliHarness::new();
+    let reported = cli.windlass(&["rehearse", "eus-update", "--ask"]);
+    assert_eq!(reported.code, 3, "{}", reported.transcript());
+    assert!(reported.err.contains("next: windlass approve"), "{}", reported.err);
 }
 
 #[test]
 fn a_rehearsal_for_programs_is_one_object() {
-    let place = Place::new();
-    let said = place.windlass(&["rehearse", "eus-update", "--nodes", "3+2", "--pools", "worker=2", "-o", "json", "--seed", "7"]);
-    let report: serde_json::Value = serde_json::from_str(&said.out).expect("stdout is one JSON value");
+    let cli = CliHarness::new();
+    let reported =
+        cli.windlass(&["rehearse", "eus-update", "--nodes", "3+2", "--pools", "worker=2", "-o", "json", "--seed", "7"]);
+    let report: serde_json::Value = serde_json::from_str(&reported.out).expect("stdout is one JSON value");
     assert_eq!(
-        (said.code, report["state"].as_str(), report["violations"].as_array().map(Vec::len)),
+        (reported.code, report["state"].as_str(), report["violations"].as_array().map(Vec::len)),
         (0, Some("completed"), Some(0))
     );
     assert_eq!(report["reboots"]["worker-0"], 1);
@@ -37,34 +38,34 @@ fn a_rehearsal_for_programs_is_one_object() {
 
 #[test]
 fn much_goes_wrong_and_all_is_kept() {
-    let place = Place::new();
-    let said = place.windlass(&["rehearse", "eus-update", "--faults", "harsh", "-o", "json"]);
-    let report: serde_json::Value = serde_json::from_str(&said.out).expect("stdout is one JSON value");
-    assert_eq!((said.code, report["state"].as_str()), (0, Some("completed")), "{}", said.whole());
+    let cli = CliHarness::new();
+    let reported = cli.windlass(&["rehearse", "eus-update", "--faults", "harsh", "-o", "json"]);
+    let report: serde_json::Value = serde_json::from_str(&reported.out).expect("stdout is one JSON value");
+    assert_eq!((reported.code, report["state"].as_str()), (0, Some("completed")), "{}", reported.transcript());
     let retried = report["steps"].as_array().is_some_and(|steps| steps.iter().any(|step| step["attempts"].as_u64() > Some(1)));
     assert!(retried, "a harsh rehearsal must meet trouble: {report}");
 }
 
 #[test]
 fn a_person_accepts_a_check_that_blocks_by_name_and_with_a_reason() {
-    let place = Place::new();
-    let faults = place.path("signer.yaml");
+    let cli = CliHarness::new();
+    let faults = cli.path("signer.yaml");
     std::fs::write(&faults, "world: [{kind: signer-ends, days: 20}]\n").expect("it can be written");
     let faults = faults.display().to_string();
-    let rehearse = |more: &[&str]| place.windlass(&[&["rehearse", "eus-update", "--faults", &faults], more].concat());
+    let rehearse = |more: &[&str]| cli.windlass(&[&["rehearse", "eus-update", "--faults", &faults], more].concat());
     let refused = |more: &[&str], code: i32, expect: &str| {
-        let said = rehearse(more);
-        assert_eq!(said.code, code, "{}", said.whole());
-        assert!(said.err.contains(expect), "{}", said.err);
+        let reported = rehearse(more);
+        assert_eq!(reported.code, code, "{}", reported.transcript());
+        assert!(reported.err.contains(expect), "{}", reported.err);
     };
     refused(&[], 1, "certificates: signer kube-apiserver-to-kubelet-signer expires in");
     refused(&["--accept-check", "certificats", "--reason", "x"], 2, "there is no check certificats; did you mean certificates?");
     refused(&["--accept-check", "etcd", "--reason", "x"], 2, "the check etcd can't be accepted");
     refused(&["--accept-check", "P13"], 2, "signer.yaml --accept-check P13");
     refused(&["--accept-check", "P13"], 2, "--reason 'why it is safe here'");
-    let said = rehearse(&["--accept-check", "P13", "--reason", "it is renewed tomorrow"]);
-    assert_eq!(said.code, 0, "{}", said.whole());
-    let history = place.windlass(&["history"]);
+    let reported = rehearse(&["--accept-check", "P13", "--reason", "it is renewed tomorrow"]);
+    assert_eq!(reported.code, 0, "{}", reported.transcript());
+    let history = cli.windlass(&["history"]);
     assert!(
         history.out.contains("check certificates accepted by ") && history.out.contains("(it is renewed tomorrow)"),
         "{}",
@@ -75,19 +76,19 @@ fn a_person_accepts_a_check_that_blocks_by_name_and_with_a_reason() {
 /// Catches: six workers are rehearsed where ten were asked for.
 #[test]
 fn nodes_and_pools_that_contradict_each_other_are_refused() {
-    let place = Place::new();
-    let said = place.windlass(&["rehearse", "eus-update", "--nodes", "3+6", "--pools", "worker=10"]);
-    assert_eq!(said.code, 2, "{}", said.whole());
-    assert!(said.err.contains("--nodes 3+6 and --pools worker=10 contradict each other"), "{}", said.err);
+    let cli = CliHarness::new();
+    let reported = cli.windlass(&["rehearse", "eus-update", "--nodes", "3+6", "--pools", "worker=10"]);
+    assert_eq!(reported.code, 2, "{}", reported.transcript());
+    assert!(reported.err.contains("--nodes 3+6 and --pools worker=10 contradict each other"), "{}", reported.err);
 }
 
 /// Catches: a rehearsal that takes the square of its nodes. Four times the workers may take seven times the time, not sixteen.
 #[test]
 fn the_time_grows_with_the_nodes() {
     let seconds = |workers: usize| -> f64 {
-        let place = Place::new();
+        let cli = CliHarness::new();
         let nodes = format!("3+{workers}");
-        let rehearsal = place.command(&["rehearse", "eus-update", "--nodes", &nodes]);
+        let rehearsal = cli.command(&["rehearse", "eus-update", "--nodes", &nodes]);
         let mut shell = std::process::Command::new("bash");
         // Time of the processor, which other tests don't change.
         shell
@@ -107,7 +108,7 @@ fn the_time_grows_with_the_nodes() {
 fn migrations_are_rehearsed_live_and_back() {
     for line in ["sdn-to-ovn --live", "ovn-to-sdn --live", "ovn-to-sdn --mtu 1300 --vxlan-port 4790 --reboot-interval 3m"] {
         let args: Vec<&str> = ["rehearse"].into_iter().chain(line.split(' ')).collect();
-        let said = Place::new().windlass(&args);
-        assert!(said.code == 0 && said.out.contains("Verified: network migrated"), "{line}: {}", said.whole());
+        let reported = CliHarness::new().windlass(&args);
+        assert!(reported.code == 0 && reported.out.contains("Verified: network migrated"), "{line}: {}", reported.transcript());
     }
 }

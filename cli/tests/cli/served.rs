@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
-use crate::support::{Place, append, id, open, started};
+use crate::support::{CliHarness, append, id, open, started};
 
 /// A served simulated cluster, stopped when dropped.
 struct Served {
@@ -14,10 +14,10 @@ struct Served {
 }
 
 impl Served {
-    fn start(place: &Place, args: &[&str]) -> Self {
-        let dir = place.path("sim");
+    fn start(cli: &CliHarness, args: &[&str]) -> Self {
+        let dir = cli.path("sim");
         let name = dir.display().to_string();
-        let mut command = place.command(&[&["sim", "--dir", &name, "--speed", "100"], args].concat());
+        let mut command = cli.command(&[&["sim", "--dir", &name, "--speed", "100"], args].concat());
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("the binary runs");
         let mut line = String::new();
         let out = child.stdout.take().expect("stdout is piped");
@@ -46,65 +46,65 @@ impl Drop for Served {
 }
 
 /// Runs a command that must be refused in one line, with a way on, and without a write.
-fn refused(place: &Place, sim: &Served, args: &[&str], code: i32) -> String {
-    let said = place.windlass(&[&["--kubeconfig", &sim.kubeconfig()], args].concat());
-    let error: Vec<&str> = said.err.lines().rev().take(2).collect();
-    assert_eq!(said.code, code, "{args:?}: {}", said.whole());
-    assert!(error[0].starts_with("next: ") && error[1].starts_with("error: "), "{args:?}: {}", said.err);
+fn assert_refused(cli: &CliHarness, sim: &Served, args: &[&str], code: i32) -> String {
+    let output = cli.windlass(&[&["--kubeconfig", &sim.kubeconfig()], args].concat());
+    let error: Vec<&str> = output.err.lines().rev().take(2).collect();
+    assert_eq!(output.code, code, "{args:?}: {}", output.transcript());
+    assert!(error[0].starts_with("next: ") && error[1].starts_with("error: "), "{args:?}: {}", output.err);
     assert_eq!(sim.writes(), 0, "{args:?} must change nothing");
     format!("{}\n{}\n", error[1], error[0])
 }
 
 #[test]
 fn what_the_cluster_does_not_offer_is_refused() {
-    let place = Place::new();
-    let sim = Served::start(&place, &[]);
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &[]);
     let text = [
-        refused(&place, &sim, &["start", "eus-update"], 2),
-        refused(&place, &sim, &["start", "eus-update", "--to", "4.17"], 2),
-        refused(&place, &sim, &["start", "eus-update", "--to", "4.22"], 2),
-        refused(&place, &sim, &["start", "eus-update", "--to", "4.18", "--channel", "nightly-4.18"], 2),
-        refused(&place, &sim, &["start", "eus-update", "--to", "4.18", "--approve", "no-such-gate"], 2),
+        assert_refused(&cli, &sim, &["start", "eus-update"], 2),
+        assert_refused(&cli, &sim, &["start", "eus-update", "--to", "4.17"], 2),
+        assert_refused(&cli, &sim, &["start", "eus-update", "--to", "4.22"], 2),
+        assert_refused(&cli, &sim, &["start", "eus-update", "--to", "4.18", "--channel", "nightly-4.18"], 2),
+        assert_refused(&cli, &sim, &["start", "eus-update", "--to", "4.18", "--approve", "no-such-gate"], 2),
     ];
     insta::assert_snapshot!("refused", text.concat());
-    assert!(!place.journal().exists(), "no run may be created");
+    assert!(!cli.journal().exists(), "no run may be created");
 }
 
 #[test]
 fn a_paused_pool_stops_a_start() {
-    let place = Place::new();
-    let faults = place.path("paused.yaml");
+    let cli = CliHarness::new();
+    let faults = cli.path("paused.yaml");
     std::fs::write(&faults, "world: [{kind: pool-paused, pool: worker}]\n").expect("it can be written");
-    let sim = Served::start(&place, &["--faults", &faults.display().to_string()]);
-    let text = blocked(&place, &sim, &["start", "eus-update", "--to", "4.18"]);
+    let sim = Served::start(&cli, &["--faults", &faults.display().to_string()]);
+    let text = blocked(&cli, &sim, &["start", "eus-update", "--to", "4.18"]);
     assert!(text.contains("worker") && text.contains("paused"), "{text}");
 }
 
 /// Runs a command that a check of the cluster must stop; what blocks is named once, above the error.
-fn blocked(place: &Place, sim: &Served, args: &[&str]) -> String {
-    let error = refused(place, sim, args, 1);
+fn blocked(cli: &CliHarness, sim: &Served, args: &[&str]) -> String {
+    let error = assert_refused(cli, sim, args, 1);
     assert!(error.contains("can't start on this cluster: 1 blocker, printed above"), "{error}");
-    let said = place.windlass(&[&["--kubeconfig", &sim.kubeconfig()], args].concat()).whole();
-    let blocks: Vec<&str> = said.lines().filter(|line| line.starts_with("blocks: ")).collect();
-    assert_eq!(blocks.len(), 1, "{said}");
+    let output = cli.windlass(&[&["--kubeconfig", &sim.kubeconfig()], args].concat()).transcript();
+    let blocks: Vec<&str> = output.lines().filter(|line| line.starts_with("blocks: ")).collect();
+    assert_eq!(blocks.len(), 1, "{output}");
     blocks[0].to_owned()
 }
 
 /// Catches: what blocks fills two screens, once on stdout and once on stderr.
 #[test]
 fn a_plan_names_what_blocks_once() {
-    let place = Place::new();
-    let sim = Served::start(&place, &["--faults", "F2"]);
-    let text = blocked(&place, &sim, &["plan", "eus-update", "--to", "4.18"]);
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &["--faults", "F2"]);
+    let text = blocked(&cli, &sim, &["plan", "eus-update", "--to", "4.18"]);
     assert!(text.starts_with("blocks: budgets: "), "{text}");
 }
 
 /// Catches: another update service than the one that was named is asked, and an address that is none is found out after the start.
 #[test]
 fn a_plan_asks_the_update_service_that_it_was_told() {
-    let place = Place::new();
-    let sim = Served::start(&place, &[]);
-    let plan = |url: &str| refused(&place, &sim, &["plan", "eus-update", "--to", "4.18", "--upstream", url], 2);
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &[]);
+    let plan = |url: &str| assert_refused(&cli, &sim, &["plan", "eus-update", "--to", "4.18", "--upstream", url], 2);
     let text = plan("foo");
     assert!(text.contains("is not the address of an update service") && text.contains("--upstream https://"), "{text}");
     let service = std::net::TcpListener::bind("127.0.0.1:0").expect("there is a free port");
@@ -124,15 +124,14 @@ fn a_plan_asks_the_update_service_that_it_was_told() {
 
 #[test]
 fn a_preflight_counts_what_passes_shows_it_on_request_and_changes_nothing() {
-    let place = Place::new();
-    let sim = Served::start(&place, &[]);
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &[]);
     let kubeconfig = sim.kubeconfig();
-    let look = |args: &[&str]| {
-        place.windlass(&[&["--kubeconfig", &kubeconfig, "preflight", "eus-update", "--to", "4.18"], args].concat())
-    };
-    let said = look(&[]);
-    assert_eq!((said.code, said.err.as_str()), (0, ""), "{}", said.whole());
-    insta::assert_snapshot!("preflight", said.out);
+    let look =
+        |args: &[&str]| cli.windlass(&[&["--kubeconfig", &kubeconfig, "preflight", "eus-update", "--to", "4.18"], args].concat());
+    let output = look(&[]);
+    assert_eq!((output.code, output.err.as_str()), (0, ""), "{}", output.transcript());
+    insta::assert_snapshot!("preflight", output.out);
     let steady = |line: &str| if line.ends_with(" s apart)") { "pass   P03 SKEW\n".to_owned() } else { format!("{line}\n") };
     insta::assert_snapshot!("preflight_verbose", look(&["-v"]).out.lines().map(steady).collect::<String>());
     let report: serde_json::Value = serde_json::from_str(&look(&["-o", "json"]).out).expect("stdout is one JSON value");
@@ -145,22 +144,23 @@ fn a_preflight_counts_what_passes_shows_it_on_request_and_changes_nothing() {
 
 #[test]
 fn a_preflight_that_blocks_names_the_checks() {
-    let place = Place::new();
-    let sim = Served::start(&place, &["--faults", "F2"]);
-    let said = place.windlass(&["--kubeconfig", &sim.kubeconfig(), "preflight", "eus-update", "--to", "4.18"]);
-    assert_eq!(said.code, 1, "{}", said.whole());
-    assert!(said.err.contains("error: 1 check failed: budgets"), "{}", said.err);
-    assert!(said.out.starts_with("BLOCK  P09  budgets\n"), "what blocks comes first: {}", said.out);
-    let drains = said.out.split("drains: ").nth(1).unwrap_or_default();
-    assert!(drains.contains("! ") && drains.contains("is covered by several PDBs: every eviction fails"), "{}", said.out);
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &["--faults", "F2"]);
+    let output = cli.windlass(&["--kubeconfig", &sim.kubeconfig(), "preflight", "eus-update", "--to", "4.18"]);
+    assert_eq!(output.code, 1, "{}", output.transcript());
+    assert!(output.err.contains("error: 1 check failed: budgets"), "{}", output.err);
+    assert!(output.out.starts_with("BLOCK  P09  budgets\n"), "what blocks comes first: {}", output.out);
+    let drains = output.out.split("drains: ").nth(1).unwrap_or_default();
+    assert!(drains.contains("! ") && drains.contains("is covered by several PDBs: every eviction fails"), "{}", output.out);
     assert_eq!(sim.writes(), 0);
 }
 
 #[test]
 fn windows_and_waves_that_can_not_be_are_refused() {
-    let place = Place::new();
-    let sim = Served::start(&place, &[]);
-    let start = |args: &[&str], code| refused(&place, &sim, &[&["start", "eus-update", "--to", "4.18"], args].concat(), code);
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &[]);
+    let start =
+        |args: &[&str], code| assert_refused(&cli, &sim, &[&["start", "eus-update", "--to", "4.18"], args].concat(), code);
     let night = "Sat 22:00-06:00 Europe/Berlin";
     let text = [
         start(&["--window", "Sat 22:00-06:00 Europe/Berln"], 2),
@@ -169,7 +169,7 @@ fn windows_and_waves_that_can_not_be_are_refused() {
         start(&["--canary", "canary=0%"], 2),
     ];
     insta::assert_snapshot!("terms_refused", text.concat());
-    let too_long = blocked(&place, &sim, &["start", "eus-update", "--to", "4.18", "--window", night]);
+    let too_long = blocked(&cli, &sim, &["start", "eus-update", "--to", "4.18", "--window", night]);
     assert!(
         too_long.contains("takes up to 14 h 47 min, but the longest window is 9 h") && too_long.contains("--expect-hop"),
         "{too_long}"
@@ -178,39 +178,39 @@ fn windows_and_waves_that_can_not_be_are_refused() {
     assert!(over.contains("all windows are in the past"), "{over}");
     let crowded = start(&["--canary", "canary=100%,second=10%"], 2);
     assert!(crowded.contains("canary") || crowded.contains("wave"), "{crowded}");
-    assert!(!place.journal().join("log").exists(), "no run may be created");
+    assert!(!cli.journal().join("log").exists(), "no run may be created");
 }
 
 #[test]
 fn a_plan_file_is_carried_out_only_as_it_was_signed() {
-    let place = Place::new();
-    let sim = Served::start(&place, &[]);
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &[]);
     let kubeconfig = sim.kubeconfig();
-    let file = |name: &str| place.path(name).display().to_string();
+    let file = |name: &str| cli.path(name).display().to_string();
     let plan = |name: &str, valid: &str| {
         let words = ["--kubeconfig", &kubeconfig, "plan", "eus-update", "--to", "4.18", "--valid", valid, "--out", &file(name)];
-        let said = place.windlass(&words);
-        assert_eq!(said.code, 0, "{}", said.whole());
-        said.out.split("plan digest ").nth(1).and_then(|rest| rest.split_whitespace().next()).unwrap_or_default().to_owned()
+        let output = cli.windlass(&words);
+        assert_eq!(output.code, 0, "{}", output.transcript());
+        output.out.split("plan digest ").nth(1).and_then(|rest| rest.split_whitespace().next()).unwrap_or_default().to_owned()
     };
     let digest = plan("good.json", "7d");
     plan("old.json", "1s");
-    let good = std::fs::read_to_string(place.path("good.json")).expect("the plan is there");
+    let good = std::fs::read_to_string(cli.path("good.json")).expect("the plan is there");
     let changed = good.replace("pause pool worker", "pause pool master");
     let mut unsigned: serde_json::Value = serde_json::from_str(&good).expect("a plan is JSON");
     unsigned.as_object_mut().expect("an object").remove("signature");
     for (name, text) in [("changed.json", changed), ("unsigned.json", unsigned.to_string()), ("odd.json", "{}".to_owned())] {
-        std::fs::write(place.path(name), text).expect("it can be written");
+        std::fs::write(cli.path(name), text).expect("it can be written");
     }
     let start =
-        |name: &str, args: &[&str]| refused(&place, &sim, &[&["start", "--yes", "--plan", &file(name)], args].concat(), 2);
-    let check = |said: &str, expect: &str| assert!(said.contains(expect), "{expect:?} in {said}");
+        |name: &str, args: &[&str]| assert_refused(&cli, &sim, &[&["start", "--yes", "--plan", &file(name)], args].concat(), 2);
+    let check = |output: &str, expect: &str| assert!(output.contains(expect), "{expect:?} in {output}");
     check(&start("old.json", &[]), "expired at");
     check(&start("changed.json", &[]), "was changed after it was signed");
     check(&start("unsigned.json", &[]), "is not signed");
     check(&start("odd.json", &[]), "is not a plan");
     check(&start("good.json", &["--digest", "0123456789abcdef"]), &format!("the plan for this cluster is now {digest}"));
-    std::fs::remove_file(place.journal().join("signing.key")).expect("the key is beside the journal");
+    std::fs::remove_file(cli.journal().join("signing.key")).expect("the key is beside the journal");
     let stranger = start("good.json", &[]);
     check(&stranger, "with a key that you do not trust yet");
     check(&stranger, "then add --signer KEY");
@@ -224,14 +224,14 @@ fn a_plan_file_is_carried_out_only_as_it_was_signed() {
 /// Catches: `windlass start … 2>&1 | tee log` begins without a question.
 #[test]
 fn without_a_terminal_a_start_needs_consent() {
-    let place = Place::new();
-    let sim = Served::start(&place, &[]);
-    let said = place.windlass(&["--kubeconfig", &sim.kubeconfig(), "start", "eus-update", "--to", "4.18"]);
-    assert_eq!((said.code, sim.writes()), (3, 0), "{}", said.whole());
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &[]);
+    let output = cli.windlass(&["--kubeconfig", &sim.kubeconfig(), "start", "eus-update", "--to", "4.18"]);
+    assert_eq!((output.code, sim.writes()), (3, 0), "{}", output.transcript());
     for part in ["pause pool worker", "nothing was changed", "--digest "] {
-        assert!(said.err.contains(part), "{part}: {}", said.err);
+        assert!(output.err.contains(part), "{part}: {}", output.err);
     }
-    assert!(!place.journal().join("log").exists(), "no run may be created");
+    assert!(!cli.journal().join("log").exists(), "no run may be created");
 }
 
 #[test]
@@ -239,46 +239,46 @@ fn the_plan_of_a_migration_compares_both_ways_and_recommends_one() {
     for (version, expect) in
         [("4.16.21", "live, which the vendor prefers: add --live"), ("4.14.30", "offline, because live is blocked")]
     {
-        let place = Place::new();
-        let sim = Served::start(&place, &["--network", "OpenShiftSDN", "--version", version]);
-        let said = place.windlass(&["--kubeconfig", &sim.kubeconfig(), "plan", "sdn-to-ovn"]);
+        let cli = CliHarness::new();
+        let sim = Served::start(&cli, &["--network", "OpenShiftSDN", "--version", version]);
+        let output = cli.windlass(&["--kubeconfig", &sim.kubeconfig(), "plan", "sdn-to-ovn"]);
         for part in [expect, "min (this plan)", "no outage", "advises against automating", "gate etcd-backup"] {
-            assert!(said.code == 0 && said.out.contains(part), "{part}: {}", said.whole());
+            assert!(output.code == 0 && output.out.contains(part), "{part}: {}", output.transcript());
         }
     }
 }
 
 #[test]
 fn what_drifted_since_a_plan_needs_a_new_approval() {
-    let place = Place::new();
-    let sim = Served::start(&place, &[]);
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &[]);
     let kubeconfig = sim.kubeconfig();
-    let path = place.path("plan.json").display().to_string();
-    let said = place.windlass(&["--kubeconfig", &kubeconfig, "plan", "eus-update", "--to", "4.18", "--out", &path]);
-    assert_eq!(said.code, 0, "{}", said.whole());
+    let path = cli.path("plan.json").display().to_string();
+    let output = cli.windlass(&["--kubeconfig", &kubeconfig, "plan", "eus-update", "--to", "4.18", "--out", &path]);
+    assert_eq!(output.code, 0, "{}", output.transcript());
     drop(sim);
     // The same cluster, with a node more.
-    let sim = Served::start(&place, &["--pools", "worker=5,infra=2"]);
-    let said = place.windlass(&["--kubeconfig", &sim.kubeconfig(), "start", "--yes", "--plan", &path]);
-    assert_eq!(said.code, 3, "{}", said.whole());
-    let drift: Vec<&str> = said.err.lines().filter(|line| line.starts_with("  - ") || line.starts_with("  + ")).collect();
+    let sim = Served::start(&cli, &["--pools", "worker=5,infra=2"]);
+    let output = cli.windlass(&["--kubeconfig", &sim.kubeconfig(), "start", "--yes", "--plan", &path]);
+    assert_eq!(output.code, 3, "{}", output.transcript());
+    let drift: Vec<&str> = output.err.lines().filter(|line| line.starts_with("  - ") || line.starts_with("  + ")).collect();
     assert!(drift.iter().any(|line| line.contains("+ node worker-4 of pool worker")), "{drift:?}");
     assert!(drift.iter().any(|line| line.starts_with("  - pool worker: 4 nodes")), "{drift:?}");
-    assert!(said.err.contains("next: approve the new plan with --digest "), "{}", said.err);
+    assert!(output.err.contains("next: approve the new plan with --digest "), "{}", output.err);
     assert_eq!(sim.writes(), 0);
 }
 
 #[test]
 fn a_run_of_another_cluster_is_left_alone() {
-    let place = Place::new();
-    let sim = Served::start(&place, &["--seed", "2"]);
-    let mut journal = open(&place.journal());
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &["--seed", "2"]);
+    let mut journal = open(&cli.journal());
     append(&mut journal, id(1), 1, vec![(0, started())]);
     drop(journal);
     let bound = "3874d70b-7f5e-406b-8935-511eb534ed92";
-    let text = refused(&place, &sim, &["resume", &id(1).to_string()], 2);
+    let text = assert_refused(&cli, &sim, &["resume", &id(1).to_string()], 2);
     assert!(text.contains(bound) && text.matches('-').count() >= 8, "both ids must be named: {text}");
-    refused(&place, &sim, &["resume"], 2);
+    assert_refused(&cli, &sim, &["resume"], 2);
 }
 
 /// A command that runs beside the test, its words in a file.
@@ -288,10 +288,10 @@ struct Running {
 }
 
 impl Running {
-    fn start(place: &Place, name: &str, args: &[&str]) -> Self {
-        let words = place.path(name);
+    fn start(cli: &CliHarness, name: &str, args: &[&str]) -> Self {
+        let words = cli.path(name);
         let file = std::fs::File::create(&words).expect("it can be made");
-        let child = place.command(args).stdin(Stdio::null()).stdout(Stdio::null()).stderr(file).spawn();
+        let child = cli.command(args).stdin(Stdio::null()).stdout(Stdio::null()).stderr(file).spawn();
         Self { child: child.expect("the binary runs"), words }
     }
 
@@ -311,10 +311,10 @@ impl Running {
 }
 
 /// Looks at the list until so many runs are in it, all driven by a worker.
-fn has_runs(place: &Place, count: usize) -> bool {
+fn has_runs(cli: &CliHarness, count: usize) -> bool {
     for _ in 0..100 {
-        let list: serde_json::Value = serde_json::from_str(&place.windlass(&["list", "-o", "json"]).out).unwrap_or_default();
-        if list.as_array().map(Vec::len) == Some(count) && !place.windlass(&["list"]).out.contains("nobody") {
+        let list: serde_json::Value = serde_json::from_str(&cli.windlass(&["list", "-o", "json"]).out).unwrap_or_default();
+        if list.as_array().map(Vec::len) == Some(count) && !cli.windlass(&["list"]).out.contains("interrupted") {
             return true;
         }
         std::thread::sleep(Duration::from_millis(100));
@@ -324,33 +324,33 @@ fn has_runs(place: &Place, count: usize) -> bool {
 
 #[test]
 fn one_worker_drives_a_journal_and_a_signal_leaves_its_run_resumable() {
-    let place = Place::new();
-    let sim = Served::start(&place, &["--seed", "1"]);
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &["--seed", "1"]);
     let kubeconfig = sim.kubeconfig();
-    let first = Running::start(&place, "first", &["rehearse", "eus-update", "--speed", "20"]);
-    assert!(has_runs(&place, 1), "{}", place.windlass(&["list"]).whole());
+    let first = Running::start(&cli, "first", &["rehearse", "eus-update", "--speed", "20"]);
+    assert!(has_runs(&cli, 1), "{}", cli.windlass(&["list"]).transcript());
     let owner = format!("pid {}", first.child.id());
-    let resume = place.windlass(&["--kubeconfig", &kubeconfig, "resume"]);
-    assert_eq!(resume.code, 5, "{}", resume.whole());
+    let resume = cli.windlass(&["--kubeconfig", &kubeconfig, "resume"]);
+    assert_eq!(resume.code, 5, "{}", resume.transcript());
     assert!(resume.err.contains(&owner), "{}", resume.err);
-    let (code, said) = first.terminate();
-    let last = said.lines().last().unwrap_or_default();
-    assert!(code == Some(3) && last.starts_with("next: windlass resume "), "{code:?}: {said}");
-    assert!(place.windlass(&["list"]).out.contains("interrupted"));
-    assert_eq!(place.windlass(&["verify"]).code, 0);
+    let (code, output) = first.terminate();
+    let last = output.lines().last().unwrap_or_default();
+    assert!(code == Some(3) && last.starts_with("next: windlass resume "), "{code:?}: {output}");
+    assert!(cli.windlass(&["list"]).out.contains("interrupted"));
+    assert_eq!(cli.windlass(&["verify"]).code, 0);
 }
 
 /// Catches: after an interruption the same `start` again finds the pools that its own run has paused, and advises to unpause them.
 #[test]
 fn an_open_run_comes_before_every_check() {
-    let place = Place::new();
-    let sim = Served::start(&place, &[]);
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &[]);
     let kubeconfig = sim.kubeconfig();
     let update = |command: &str, more: &[&str]| {
-        place.windlass(&[&["--kubeconfig", &kubeconfig, command, "eus-update", "--to", "4.18"], more].concat())
+        cli.windlass(&[&["--kubeconfig", &kubeconfig, command, "eus-update", "--to", "4.18"], more].concat())
     };
     let start = ["--kubeconfig", &kubeconfig, "start", "eus-update", "--to", "4.18", "--yes"];
-    let first = Running::start(&place, "first", &start);
+    let first = Running::start(&cli, "first", &start);
     let is_paused =
         || std::fs::read_to_string(sim.dir.join("audit.jsonl")).is_ok_and(|writes| writes.contains("machineconfigpools/worker"));
     let paused = (0..300).any(|_| {
@@ -358,47 +358,55 @@ fn an_open_run_comes_before_every_check() {
         is_paused()
     });
     assert!(paused, "{:?}", first.wait());
-    let runs: serde_json::Value = serde_json::from_str(&place.windlass(&["list", "-o", "json"]).out).expect("it is JSON");
+    let runs: serde_json::Value = serde_json::from_str(&cli.windlass(&["list", "-o", "json"]).out).expect("it is JSON");
     let id = runs[0]["run"].as_str().expect("there is a run").replace('-', "")[24..].to_owned();
     let last = |text: &str| text.lines().last().unwrap_or_default().to_owned();
 
-    let said = update("start", &[]);
-    assert_eq!((said.code, last(&said.err)), (5, format!("next: windlass status {id} --watch")), "{}", said.whole());
-    assert!(said.err.contains(&format!("run {id} (eus-update to 4.18) is running on this cluster: pid {}", first.child.id())));
+    let output = update("start", &[]);
+    assert_eq!((output.code, last(&output.err)), (5, format!("next: windlass status {id} --watch")), "{}", output.transcript());
+    assert!(output.err.contains(&format!("run {id} (eus-update to 4.18) is running on this cluster: pid {}", first.child.id())));
     first.terminate();
-    let said = update("start", &["--yes"]);
-    assert_eq!((said.code, last(&said.err)), (3, format!("next: windlass resume {id}")), "{}", said.whole());
-    assert!(said.err.starts_with(&format!("error: run {id} (eus-update to 4.18) is open on this cluster")), "{}", said.err);
+    let output = update("start", &["--yes"]);
+    assert_eq!((output.code, last(&output.err)), (3, format!("next: windlass resume {id}")), "{}", output.transcript());
+    assert!(output.err.starts_with(&format!("error: run {id} (eus-update to 4.18) is open on this cluster")), "{}", output.err);
     for command in ["plan", "preflight"] {
-        let said = update(command, &[]);
-        assert!(said.err.starts_with(&format!("run {id} (eus-update to 4.18) is open on this cluster")), "{}", said.whole());
-        assert!(said.err.contains(&format!("next: windlass resume {id}\n")), "{}", said.err);
-        assert!(!said.whole().contains("unpause them"), "{command} must not undo what the run did: {}", said.whole());
+        let output = update(command, &[]);
+        assert!(
+            output.err.starts_with(&format!("run {id} (eus-update to 4.18) is open on this cluster")),
+            "{}",
+            output.transcript()
+        );
+        assert!(output.err.contains(&format!("next: windlass resume {id}\n")), "{}", output.err);
+        assert!(
+            !output.transcript().contains("unpause them"),
+            "{command} must not undo what the run did: {}",
+            output.transcript()
+        );
     }
     drop(sim);
-    let said = update("plan", &[]);
-    assert!(said.code == 1 && said.err.contains(&format!("to continue it: windlass resume {id}")), "{}", said.whole());
+    let output = update("plan", &[]);
+    assert!(output.code == 1 && output.err.contains(&format!("to continue it: windlass resume {id}")), "{}", output.transcript());
 }
 
 #[test]
 fn a_frozen_cluster_has_the_objects_of_its_file_alone() {
-    let place = Place::new();
-    let file = place.path("cluster.yaml");
+    let cli = CliHarness::new();
+    let file = cli.path("cluster.yaml");
     let name = file.display().to_string();
     let objects = "apiVersion: v1\nkind: Node\nmetadata: {name: worker-0}\n---\napiVersion: config.openshift.io/v1\nkind: ClusterVersion\n\
                    metadata: {name: version}\nspec: {clusterID: 3ba11aa4-3a62-47d1-9158-ec54d4c49e1d}\nstatus: {desired: {version: 4.18.3}}\n";
     std::fs::write(&file, objects).expect("it can be written");
-    let sim = Served::start(&place, &["--frozen", "--from", &name]);
-    let said = place.windlass(&["--kubeconfig", &sim.kubeconfig(), "snapshot"]);
-    assert!(said.err.contains("it has no MachineConfigPool master"), "{}", said.whole());
+    let sim = Served::start(&cli, &["--frozen", "--from", &name]);
+    let output = cli.windlass(&["--kubeconfig", &sim.kubeconfig(), "snapshot"]);
+    assert!(output.err.contains("it has no MachineConfigPool master"), "{}", output.transcript());
 
     std::fs::write(&file, "apiVersion: v1\nkind: List\nitems:\n- kind: Node\n").expect("it can be written");
-    let dir = place.path("refused").display().to_string();
+    let dir = cli.path("refused").display().to_string();
     let refused = |args: &[&str]| {
-        let said = place.windlass(&[&["sim", "--dir", &dir, "--frozen"], args].concat());
-        assert!(said.code == 2 && said.err.contains("\nnext: "), "{}", said.whole());
-        assert!(!place.path("refused").exists(), "nothing may be served");
-        said.err
+        let output = cli.windlass(&[&["sim", "--dir", &dir, "--frozen"], args].concat());
+        assert!(output.code == 2 && output.err.contains("\nnext: "), "{}", output.transcript());
+        assert!(!cli.path("refused").exists(), "nothing may be served");
+        output.err
     };
     assert!(refused(&["--from", &name]).contains("cluster.yaml, line 4: "));
     refused(&["--nodes", "3+3"]);
@@ -408,31 +416,35 @@ fn a_frozen_cluster_has_the_objects_of_its_file_alone() {
 /// Catches: the runs on the first cluster can never be resumed.
 #[test]
 fn a_second_simulated_cluster_leaves_the_kubeconfig_of_the_first_alone() {
-    let place = Place::new();
-    let sim = Served::start(&place, &[]);
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &[]);
     let before = std::fs::read(sim.kubeconfig()).unwrap();
-    let text = refused(&place, &sim, &["sim", "--dir", sim.dir.to_str().unwrap()], 5);
+    let text = assert_refused(&cli, &sim, &["sim", "--dir", sim.dir.to_str().unwrap()], 5);
     assert!(text.contains("another simulated cluster is running"), "{text}");
     assert_eq!(std::fs::read(sim.kubeconfig()).unwrap(), before);
 }
 
 #[test]
 fn a_plan_names_the_canary_and_has_classes_on_request() {
-    let place = Place::new();
-    let sim = Served::start(&place, &[]);
-    let said =
-        place.windlass(&["--kubeconfig", &sim.kubeconfig(), "plan", "-v", "eus-update", "--to", "4.18", "--canary", "25%"]);
-    assert!(said.out.contains("goes first    canary: worker-0") && said.out.contains("at most once"), "{}", said.whole());
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &[]);
+    let output =
+        cli.windlass(&["--kubeconfig", &sim.kubeconfig(), "plan", "-v", "eus-update", "--to", "4.18", "--canary", "25%"]);
+    assert!(
+        output.out.contains("goes first    canary: worker-0") && output.out.contains("at most once"),
+        "{}",
+        output.transcript()
+    );
 }
 
 #[test]
 fn a_run_is_interrupted_while_the_worker_drives_another() {
-    let place = Place::new();
-    let mut journal = open(&place.journal());
+    let cli = CliHarness::new();
+    let mut journal = open(&cli.journal());
     append(&mut journal, id(1), 1, vec![(-400 * 86_400, started())]);
     drop(journal);
-    let other = Running::start(&place, "other", &["rehearse", "eus-update", "--speed", "20"]);
-    let listed = (0..2000).map(|_| place.windlass(&["list"])).find(|said| said.err.contains("worker: pid"));
+    let other = Running::start(&cli, "other", &["rehearse", "eus-update", "--speed", "20"]);
+    let listed = (0..2000).map(|_| cli.windlass(&["list"])).find(|output| output.err.contains("worker: pid"));
     other.terminate();
     let listed = listed.expect("the worker answers").out;
     assert!(listed.lines().any(|line| line.starts_with("11111111") && line.contains("interrupted")), "{listed}");

@@ -1,10 +1,10 @@
 //! Help texts, and what is said to a command line or a kubeconfig that cannot be.
 
-use crate::support::Place;
+use crate::support::CliHarness;
 
 #[test]
 fn the_help_is_a_contract() {
-    let place = Place::new();
+    let cli = CliHarness::new();
     let commands = [
         "",
         "rehearse",
@@ -44,33 +44,33 @@ fn the_help_is_a_contract() {
     ];
     let help = |command: &str| {
         let words: Vec<&str> = [command, "--help"].into_iter().filter(|word| !word.is_empty()).collect();
-        format!("$ windlass {}\n{}", words.join(" "), place.windlass(&words).whole())
+        format!("$ windlass {}\n{}", words.join(" "), cli.windlass(&words).transcript())
     };
     insta::assert_snapshot!("help", commands.map(help).join("\n"));
-    let page = place.windlass(&["start", "eus-update", "--help"]).whole();
-    assert_eq!(place.windlass(&["help", "start", "eus-update"]).whole(), page);
+    let page = cli.windlass(&["start", "eus-update", "--help"]).transcript();
+    assert_eq!(cli.windlass(&["help", "start", "eus-update"]).transcript(), page);
     insta::assert_snapshot!("help_eus_update", page);
 }
 
 #[test]
 fn the_version_is_told_in_every_way() {
-    let place = Place::new();
+    let cli = CliHarness::new();
     let expect = format!("windlass {}\n", env!("CARGO_PKG_VERSION"));
     for args in [["version"], ["--version"], ["-V"]] {
-        assert_eq!(place.windlass(&args).out, expect, "{args:?}");
+        assert_eq!(cli.windlass(&args).out, expect, "{args:?}");
     }
-    assert!(place.windlass(&["version", "-o", "JSON"]).out.contains("\"version\": "));
+    assert!(cli.windlass(&["version", "-o", "JSON"]).out.contains("\"version\": "));
 }
 
 /// Catches: a shell gets no runs and no gates, or a name that no command takes.
 #[test]
 fn a_shell_completes_runs_gates_and_contexts() {
-    let place = Place::new();
-    crate::support::crafted(&place.journal());
-    std::fs::create_dir(place.path(".kube")).expect("it can be made");
-    std::fs::write(place.path(".kube/config"), KUBECONFIG).expect("it can be written");
+    let cli = CliHarness::new();
+    crate::support::crafted(&cli.journal());
+    std::fs::create_dir(cli.path(".kube")).expect("it can be made");
+    std::fs::write(cli.path(".kube/config"), KUBECONFIG).expect("it can be written");
     let complete = |words: &[&str]| {
-        let mut command = place.command(&[&["--", "windlass"], words].concat());
+        let mut command = cli.command(&[&["--", "windlass"], words].concat());
         command.env("WINDLASS_COMPLETE", "bash").env("_CLAP_IFS", " ").env("_CLAP_COMPLETE_INDEX", words.len().to_string());
         let output = command.output().expect("the binary runs");
         assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
@@ -83,16 +83,16 @@ fn a_shell_completes_runs_gates_and_contexts() {
     assert_eq!(complete(&["approve", &waiting, "rel"]), "release-pool-worker");
     assert_eq!(complete(&["--context", "l"]), "lost");
     assert_eq!(complete(&["plan", "eus"]), "eus-update");
-    let script = place.windlass(&["completion", "bash"]);
-    assert!(script.code == 0 && script.out.contains("WINDLASS_COMPLETE=\"bash\""), "{}", script.whole());
+    let script = cli.windlass(&["completion", "bash"]);
+    assert!(script.code == 0 && script.out.contains("WINDLASS_COMPLETE=\"bash\""), "{}", script.transcript());
 }
 
 #[test]
 fn each_command_has_a_man_page() {
-    let place = Place::new();
-    let dir = place.path("man/man1");
-    let said = place.windlass(&["man", &dir.display().to_string()]);
-    assert_eq!(said.code, 0, "{}", said.whole());
+    let cli = CliHarness::new();
+    let dir = cli.path("man/man1");
+    let reported = cli.windlass(&["man", &dir.display().to_string()]);
+    assert_eq!(reported.code, 0, "{}", reported.transcript());
     for page in ["windlass.1", "windlass-plan.1", "windlass-plan-eus-update.1"] {
         let text = std::fs::read_to_string(dir.join(page)).expect(page);
         assert!(text.contains(".SH SYNOPSIS") && !text.contains('\u{1b}'), "{page}: {text}");
@@ -102,30 +102,30 @@ fn each_command_has_a_man_page() {
 /// Catches: a config file with a mistake is passed over where a plan is made, or keeps a person from an approval.
 #[test]
 fn a_config_file_with_a_mistake_is_refused_by_line() {
-    let place = Place::new();
-    let made = place.windlass(&["config", "init"]);
-    assert_eq!(made.code, 0, "{}", made.whole());
-    assert!(place.windlass(&["config"]).out.starts_with("PLACE/.config/windlass/config.yaml\n"));
-    assert_eq!(place.windlass(&["config", "init"]).code, 2, "an existing file is not replaced");
-    std::fs::write(place.path(".config/windlass/config.yaml"), "output: json\nwindwo: x\n").expect("it can be written");
+    let cli = CliHarness::new();
+    let made = cli.windlass(&["config", "init"]);
+    assert_eq!(made.code, 0, "{}", made.transcript());
+    assert!(cli.windlass(&["config"]).out.starts_with("PLACE/.config/windlass/config.yaml\n"));
+    assert_eq!(cli.windlass(&["config", "init"]).code, 2, "an existing file is not replaced");
+    std::fs::write(cli.path(".config/windlass/config.yaml"), "output: json\nwindwo: x\n").expect("it can be written");
     let fault = "PLACE/.config/windlass/config.yaml line 2: there is no setting windwo";
-    let plan = place.windlass(&["plan", "eus-update", "--to", "4.18"]);
-    assert!(plan.code == 2 && plan.err.starts_with(&format!("error: {fault}\nnext: ")), "{}", plan.whole());
-    let list = place.windlass(&["list"]);
-    assert!(list.code == 0 && list.err.starts_with(&format!("ignoring the config file: {fault}\n")), "{}", list.whole());
+    let plan = cli.windlass(&["plan", "eus-update", "--to", "4.18"]);
+    assert!(plan.code == 2 && plan.err.starts_with(&format!("error: {fault}\nnext: ")), "{}", plan.transcript());
+    let list = cli.windlass(&["list"]);
+    assert!(list.code == 0 && list.err.starts_with(&format!("ignoring the config file: {fault}\n")), "{}", list.transcript());
 }
 
 #[test]
 fn a_quiet_command_prints_results_and_errors_alone() {
-    let place = Place::new();
-    assert_eq!(place.windlass(&["list", "-q"]).whole(), "--- stderr\n--- exit 0\n");
-    assert!(place.windlass(&["list", "-o", "JSON"]).out.starts_with("[]"));
-    assert_eq!(place.windlass(&["status", "-q"]).err.lines().count(), 2);
+    let cli = CliHarness::new();
+    assert_eq!(cli.windlass(&["list", "-q"]).transcript(), "--- stderr\n--- exit 0\n");
+    assert!(cli.windlass(&["list", "-o", "JSON"]).out.starts_with("[]"));
+    assert_eq!(cli.windlass(&["status", "-q"]).err.lines().count(), 2);
 }
 
 #[test]
 fn a_wrong_command_line_is_one_line_and_what_to_type() {
-    let place = Place::new();
+    let cli = CliHarness::new();
     let wrong: [&[&str]; 15] = [
         &["lst"],
         &["statsu"],
@@ -145,10 +145,10 @@ fn a_wrong_command_line_is_one_line_and_what_to_type() {
     ];
     let mut text = String::new();
     for args in wrong {
-        let said = place.windlass(args);
-        assert_eq!(said.code, 2, "{args:?}: {}", said.whole());
-        assert!(said.err.lines().last().is_some_and(|line| line.starts_with("next: ")), "{args:?}: {}", said.err);
-        text.extend(["$ windlass ", &args.join(" "), "\n", &said.whole()]);
+        let reported = cli.windlass(args);
+        assert_eq!(reported.code, 2, "{args:?}: {}", reported.transcript());
+        assert!(reported.err.lines().last().is_some_and(|line| line.starts_with("next: ")), "{args:?}: {}", reported.err);
+        text.extend(["$ windlass ", &args.join(" "), "\n", &reported.transcript()]);
     }
     insta::assert_snapshot!("usage", text);
 }
@@ -163,17 +163,17 @@ contexts: [{name: prod, context: {cluster: c, user: u}}, {name: lost, context: {
 
 #[test]
 fn a_wrong_kubeconfig_is_named() {
-    let place = Place::new();
-    let (good, broken) = (place.path("kubeconfig"), place.path("broken"));
+    let cli = CliHarness::new();
+    let (good, broken) = (cli.path("kubeconfig"), cli.path("broken"));
     std::fs::write(&good, KUBECONFIG).expect("it can be written");
     std::fs::write(&broken, "clusters: 7").expect("it can be written");
     let (good, broken) = (good.display().to_string(), broken.display().to_string());
-    let missing = place.path("missing").display().to_string();
+    let missing = cli.path("missing").display().to_string();
     let check = |flags: &[&str], code: i32| {
-        let said = place.windlass(&[flags, &["start", "eus-update", "--to", "4.18"]].concat());
-        assert_eq!(said.code, code, "{flags:?}: {}", said.whole());
-        assert_eq!(said.err.lines().count(), 2, "{flags:?}: {}", said.err);
-        said.whole()
+        let reported = cli.windlass(&[flags, &["start", "eus-update", "--to", "4.18"]].concat());
+        assert_eq!(reported.code, code, "{flags:?}: {}", reported.transcript());
+        assert_eq!(reported.err.lines().count(), 2, "{flags:?}: {}", reported.err);
+        reported.transcript()
     };
     let text = [
         check(&["--kubeconfig", &missing], 2),
@@ -183,5 +183,5 @@ fn a_wrong_kubeconfig_is_named() {
         check(&["--kubeconfig", &good], 1),
     ];
     insta::assert_snapshot!("kubeconfig", text.concat());
-    assert!(!place.journal().exists(), "nothing may be made before the cluster is known");
+    assert!(!cli.journal().exists(), "nothing may be made before the cluster is known");
 }

@@ -2,7 +2,7 @@
 
 use windlass_engine::{Clock as _, Event, Filter, Registry, RunError, RunStatus, WorkflowContext, WorkflowDef, WorkflowResult};
 
-use crate::rig::{FLOW, HOUR, Rig, SAY, idle};
+use crate::harness::{ECHO_STEP, EngineHarness, FLOW, HOUR, idle};
 
 const CHILD: WorkflowDef<u32, u32> = WorkflowDef::new("child", 1);
 
@@ -10,7 +10,7 @@ const CHILD: WorkflowDef<u32, u32> = WorkflowDef::new("child", 1);
 async fn child(ctx: WorkflowContext, number: u32) -> WorkflowResult<u32> {
     if let Err(cancelled) = ctx.sleep(HOUR).await {
         ctx.sleep(HOUR).await?;
-        ctx.call(&SAY, "child undone".to_owned()).await?;
+        ctx.call(&ECHO_STEP, "child undone".to_owned()).await?;
         return Err(cancelled);
     }
     if number < 3 { ctx.continue_as_new(&CHILD, number + 1).await } else { Ok(number) }
@@ -20,8 +20,8 @@ fn with_child() -> Registry {
     Registry::new().define(&CHILD, child)
 }
 
-fn count(rig: &Rig, test: fn(&Event) -> bool) -> usize {
-    rig.journal.records().iter().filter(|record| test(&record.event)).count()
+fn count(harness: &EngineHarness, test: fn(&Event) -> bool) -> usize {
+    harness.journal.records().iter().filter(|record| test(&record.event)).count()
 }
 
 #[tokio::test(start_paused = true)]
@@ -29,16 +29,16 @@ async fn children_run_once_wherever_the_power_is_cut() {
     let registry = with_child().define(&FLOW, async |ctx, _| {
         ctx.all([1, 10].map(|number| ctx.child(&CHILD, &number.to_string(), number))).await.into_iter().sum()
     });
-    let check = async |rig: &Rig| {
-        let engine = rig.open(registry.clone()).await;
+    let check = async |harness: &EngineHarness| {
+        let engine = harness.open(registry.clone()).await;
         let run = engine.start(&FLOW, "a", 0).label("fleet", "north").await.unwrap();
         assert_eq!(run.result().await, Ok(13));
         assert_eq!(engine.search(Filter::new().children_of(run.id()).label("fleet", "north")).await.unwrap().len(), 2);
-        assert_eq!((count(rig, |event| matches!(event, Event::RunStarted { .. })), count(rig, Event::ends_run)), (5, 5));
+        assert_eq!((count(harness, |event| matches!(event, Event::RunStarted { .. })), count(harness, Event::ends_run)), (5, 5));
     };
-    let rig = Rig::new();
-    check(&rig).await;
-    for cut in rig.cuts() {
+    let harness = EngineHarness::new();
+    check(&harness).await;
+    for cut in harness.cuts() {
         check(&cut).await;
     }
 }
@@ -48,15 +48,15 @@ async fn a_cancelled_parent_waits_for_its_child_and_then_cleans_up() {
     let registry = with_child().define(&FLOW, async |ctx, _| {
         let result = ctx.child(&CHILD, "work", 0).await;
         let undone = ctx.child(&CHILD, "undo", 3).await?;
-        ctx.call(&SAY, format!("{result:?} {undone}")).await.and(result)
+        ctx.call(&ECHO_STEP, format!("{result:?} {undone}")).await.and(result)
     });
-    let rig = Rig::new();
-    let run = rig.open(registry.clone()).await.start(&FLOW, "a", 0).await.unwrap();
+    let harness = EngineHarness::new();
+    let run = harness.open(registry.clone()).await.start(&FLOW, "a", 0).await.unwrap();
     tokio::time::sleep(HOUR * 3 / 2).await;
     run.cancel("me").await.unwrap();
     assert!(matches!(run.result().await, Err(RunError::Cancelled(_))));
-    assert_eq!(rig.said.all(), ["child undone", "Err(Cancelled) 3"]);
-    for cut in rig.cuts().filter(|cut| count(cut, |event| matches!(event, Event::CancelRequested { .. })) > 0) {
+    assert_eq!(harness.echoed.all(), ["child undone", "Err(Cancelled) 3"]);
+    for cut in harness.cuts().filter(|cut| count(cut, |event| matches!(event, Event::CancelRequested { .. })) > 0) {
         let engine = cut.open(registry.clone()).await;
         engine.run(run.id()).result().await.unwrap_err();
         let ends: Vec<_> = engine.search(Filter::new()).await.unwrap().iter().map(|run| run.status).collect();
@@ -68,21 +68,21 @@ async fn a_cancelled_parent_waits_for_its_child_and_then_cleans_up() {
 async fn a_child_that_is_given_up_is_cancelled_wherever_the_power_is_cut() {
     let registry =
         with_child().define(&FLOW, async |ctx, _| Ok(ctx.timeout(HOUR / 2, ctx.child(&CHILD, "c", 3)).await?.unwrap_or(0)));
-    let check = async |rig: &Rig| {
-        let engine = rig.open(registry.clone()).await;
+    let check = async |harness: &EngineHarness| {
+        let engine = harness.open(registry.clone()).await;
         assert_eq!(engine.start(&FLOW, "a", 0).await.unwrap().result().await, Ok(0));
         assert!(matches!(engine.find(&CHILD, "c").await.unwrap().unwrap().result().await, Err(RunError::Cancelled(_))));
     };
-    let rig = Rig::new();
-    check(&rig).await;
-    for cut in rig.cuts() {
+    let harness = EngineHarness::new();
+    check(&harness).await;
+    for cut in harness.cuts() {
         check(&cut).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_run_is_not_taken_for_the_child_of_another() {
-    let engine = Rig::new().open(with_child().define(&FLOW, |ctx, number| ctx.child(&CHILD, "same", number))).await;
+    let engine = EngineHarness::new().open(with_child().define(&FLOW, |ctx, number| ctx.child(&CHILD, "same", number))).await;
     let first = engine.start(&FLOW, "a", 4).await.unwrap();
     let error = engine.start(&FLOW, "b", 5).await.unwrap().result().await.unwrap_err();
     assert!(error.to_string().contains("has this key already"), "{error}");
@@ -94,7 +94,7 @@ async fn a_long_chain_of_children_needs_no_stack() {
     let registry = Registry::new().define(&FLOW, async |ctx, left| {
         if left == 0 { Ok(0) } else { Ok(1 + ctx.child(&FLOW, &left.to_string(), left - 1).await?) }
     });
-    assert_eq!(Rig::new().open(registry).await.start(&FLOW, "a", 3000).await.unwrap().result().await, Ok(3000));
+    assert_eq!(EngineHarness::new().open(registry).await.start(&FLOW, "a", 3000).await.unwrap().result().await, Ok(3000));
 }
 
 /// Appends one signalled digit in each run, until it is told 0.
@@ -110,14 +110,14 @@ fn digits() -> Registry {
 
 #[tokio::test(start_paused = true)]
 async fn unread_signals_carry_over_once_and_in_order_wherever_the_power_is_cut() {
-    let rig = Rig::new();
-    let run = rig.open(digits()).await.start(&FLOW, "a", 0).await.unwrap();
+    let harness = EngineHarness::new();
+    let run = harness.open(digits()).await.start(&FLOW, "a", 0).await.unwrap();
     for digit in [1, 2, 3, 0] {
         run.signal("digit", &digit).await.unwrap();
     }
-    let sent = rig.journal.records().len();
+    let sent = harness.journal.records().len();
     assert_eq!(run.result().await, Ok(123));
-    for cut in rig.cuts().skip(sent) {
+    for cut in harness.cuts().skip(sent) {
         let run = cut.open(digits()).await.start(&FLOW, "a", 0).await.unwrap();
         assert_eq!(tokio::time::timeout(10 * HOUR, run.result()).await, Ok(Ok(123)));
     }
@@ -125,16 +125,16 @@ async fn unread_signals_carry_over_once_and_in_order_wherever_the_power_is_cut()
 
 #[tokio::test(start_paused = true)]
 async fn a_key_finds_its_run_when_the_earlier_ones_are_pruned() {
-    let rig = Rig::new();
-    let engine = rig.open(digits()).await;
+    let harness = EngineHarness::new();
+    let engine = harness.open(digits()).await;
     let run = engine.start(&FLOW, "a", 0).await.unwrap();
     for digit in [4, 2] {
         run.signal("digit", &digit).await.unwrap();
         tokio::time::sleep(HOUR).await;
     }
     idle().await;
-    assert_eq!(engine.prune(rig.clock.now().plus(HOUR)).await.unwrap().runs, 2);
-    let run = rig.restart(engine, digits()).await.start(&FLOW, "a", 0).await.unwrap();
+    assert_eq!(engine.prune(harness.clock.now().plus(HOUR)).await.unwrap().runs, 2);
+    let run = harness.restart(engine, digits()).await.start(&FLOW, "a", 0).await.unwrap();
     run.signal("digit", &0).await.unwrap();
     assert_eq!(run.result().await, Ok(42));
 }

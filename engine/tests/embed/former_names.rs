@@ -68,7 +68,7 @@ fn variants_and_functions_import_by_former_paths() {
 
 #[test]
 fn former_methods_exist() {
-    const CHARGE: StepDef<(), ()> = StepDef::new("charge").effect(Effect::Once);
+    const CHARGE: StepDef<(), ()> = StepDef::new("charge", Effect::Once);
     let _ = (engine::WorkerHandle::tell, engine::RunHandle::<()>::tell, remote::Remote::tell);
     let _ = (engine::OpenRun::stands_still, engine::OpenRun::waits_for_people);
     let _ = (Registry::foresee, Registry::look, engine::journal::Repair::carry_out);

@@ -3,12 +3,12 @@
 use windlass_engine::control::Refusal;
 use windlass_engine::{Clock as _, EngineError, Filter, Gate, Registry, RunError, RunId, RunStatus, WorkflowDef, WorkflowError};
 
-use crate::rig::{FLOW, HOUR, Rig, SAY, idle};
+use crate::harness::{ECHO_STEP, EngineHarness, FLOW, HOUR, idle};
 
 /// Returns its input; 0 fails, and 1 waits at a gate.
 fn registry() -> Registry {
     Registry::new().define(&FLOW, async |ctx, number| {
-        ctx.call(&SAY, number.to_string()).await?;
+        ctx.call(&ECHO_STEP, number.to_string()).await?;
         ctx.publish("stage", "said");
         match number {
             0 => return Err(WorkflowError::Failed("zero".to_owned())),
@@ -22,15 +22,15 @@ fn registry() -> Registry {
 
 #[tokio::test(start_paused = true)]
 async fn the_same_key_is_the_same_run_whatever_was_restarted() {
-    let rig = Rig::new();
-    let engine = rig.open(registry()).await;
+    let harness = EngineHarness::new();
+    let engine = harness.open(registry()).await;
     let (first, second) = tokio::join!(engine.start(&FLOW, "a", 5), engine.start(&FLOW, "a", 6));
     assert_eq!((first.unwrap().is_new(), second.unwrap().is_new()), (true, false));
-    let engine = rig.restart(engine, registry()).await;
+    let engine = harness.restart(engine, registry()).await;
     let again = engine.start(&FLOW, "a", 7).await.unwrap();
     assert_eq!((again.is_new(), again.result().await), (false, Ok(5)));
     assert_eq!(again.cancel("me").await, Err(Refusal::RunEnded { run: again.id() }.into()));
-    assert_eq!(rig.said.all(), ["5"]);
+    assert_eq!(harness.echoed.all(), ["5"]);
     let mistyped = engine.start(&WorkflowDef::<_, u32>::new("flow", 1), "b", "five").await;
     assert!(matches!(mistyped, Err(EngineError::Value(_))), "{mistyped:?}");
     assert!(engine.find(&FLOW, "b").await.unwrap().is_none());
@@ -45,7 +45,7 @@ fn the_id_of_a_key_never_changes() {
 
 #[tokio::test(start_paused = true)]
 async fn ended_runs_leave_memory_and_keep_their_results() {
-    let engine = Rig::new().open(registry()).await;
+    let engine = EngineHarness::new().open(registry()).await;
     let starts = (2..1000).map(|number| engine.start(&FLOW, &number.to_string(), number).into_future());
     for (number, run) in (2..).zip(futures::future::join_all(starts).await) {
         assert_eq!(run.unwrap().result().await, Ok(number));
@@ -55,12 +55,12 @@ async fn ended_runs_leave_memory_and_keep_their_results() {
 
 #[tokio::test(start_paused = true)]
 async fn a_query_is_answered_before_and_after_a_restart_and_after_the_end() {
-    let rig = Rig::new();
-    let engine = rig.open(registry()).await;
+    let harness = EngineHarness::new();
+    let engine = harness.open(registry()).await;
     let run = engine.start(&FLOW, "a", 1).await.unwrap();
     assert_eq!(run.wait_for_gate("go").await.unwrap(), "Go on?");
     assert_eq!(run.query("stage").await, Ok(Some("said".to_owned())));
-    let engine = rig.restart(engine, registry()).await;
+    let engine = harness.restart(engine, registry()).await;
     assert_eq!(run.result().await, Err(RunError::Engine(EngineError::Stopped)));
     let run = engine.find(&FLOW, "a").await.unwrap().unwrap();
     assert_eq!(run.query("stage").await, Ok(Some("said".to_owned())));
@@ -72,7 +72,7 @@ async fn a_query_is_answered_before_and_after_a_restart_and_after_the_end() {
 
 #[tokio::test(start_paused = true)]
 async fn runs_are_found_by_label_and_status_newest_first() {
-    let engine = Rig::new().open(registry()).await;
+    let engine = EngineHarness::new().open(registry()).await;
     for number in 0..300 {
         engine.start(&FLOW, &number.to_string(), number).label("rest", &(number % 100).to_string()).await.unwrap();
     }
@@ -87,25 +87,25 @@ async fn runs_are_found_by_label_and_status_newest_first() {
 
 #[tokio::test(start_paused = true)]
 async fn retention_prunes_ended_runs_and_frees_their_keys() {
-    let rig = Rig::new();
-    let engine = rig.builder(registry()).retention(10 * HOUR).open_with(rig.journal.clone()).await.unwrap();
+    let harness = EngineHarness::new();
+    let engine = harness.builder(registry()).retention(10 * HOUR).open_with(harness.journal.clone()).await.unwrap();
     let open = engine.start(&FLOW, "open", 1).await.unwrap();
     engine.start(&FLOW, "ended", 2).await.unwrap();
     tokio::time::sleep(9 * HOUR).await;
     assert!(engine.find(&FLOW, "ended").await.unwrap().is_some());
     tokio::time::sleep(3 * HOUR).await;
-    assert!(rig.journal.records().iter().all(|record| record.run == open.id()));
+    assert!(harness.journal.records().iter().all(|record| record.run == open.id()));
     assert_eq!(engine.start(&FLOW, "ended", 3).await.unwrap().result().await, Ok(3));
-    assert_eq!(engine.prune(rig.clock.now().plus(HOUR)).await.unwrap().runs, 1);
+    assert_eq!(engine.prune(harness.clock.now().plus(HOUR)).await.unwrap().runs, 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_journal_is_told_to_all_who_wait() {
-    let rig = Rig::new();
-    let engine = rig.open(registry()).await;
+    let harness = EngineHarness::new();
+    let engine = harness.open(registry()).await;
     let run = engine.start(&FLOW, "a", 1).await.unwrap();
     run.wait_for_gate("go").await.unwrap();
-    rig.journal.fail_after(0);
+    harness.journal.fail_after(0);
     let (result, approved, stopped) = tokio::join!(run.result(), run.approve("go", "me"), engine.stopped());
     assert!(stopped.to_string().contains("syncing the journal"), "{stopped}");
     assert_eq!((result, approved), (Err(stopped.clone().into()), Err(stopped)));

@@ -11,7 +11,7 @@ use windlass_engine::{
     Worker, WorkerOptions, WorkflowContext, WorkflowResult,
 };
 
-use crate::rig::{FLOW, HOUR, Lines, Rig, idle};
+use crate::harness::{EngineHarness, FLOW, HOUR, Lines, idle};
 
 #[derive(Clone, Serialize, Deserialize)]
 struct Post(String);
@@ -39,10 +39,10 @@ async fn parcel(ctx: WorkflowContext, number: u32) -> WorkflowResult<u32> {
     ctx.run(Post("sent".into())).await.map(|()| number)
 }
 
-fn worker(rig: &Rig, options: WorkerOptions) -> Worker {
-    let registry = Registry::new().workflow("flow", 1, parcel).activity::<Post>(&rig.said);
+fn worker(harness: &EngineHarness, options: WorkerOptions) -> Worker {
+    let registry = Registry::new().workflow("flow", 1, parcel).activity::<Post>(&harness.echoed);
     let registry = registry.workflow("parent", 1, |ctx: WorkflowContext, number| ctx.child(&FLOW, "child", number));
-    Worker::new(Box::new(rig.journal.reopen()), registry, Arc::new(rig.clock.clone()), options)
+    Worker::new(Box::new(harness.journal.reopen()), registry, Arc::new(harness.clock.clone()), options)
 }
 
 fn request(what: What) -> Request {
@@ -64,37 +64,37 @@ fn start(workflow: &str, approvals: Vec<String>) -> Request {
 
 #[tokio::test(start_paused = true)]
 async fn a_default_worker_returns_at_a_gate_and_reports_the_result_later() {
-    let mut rig = Rig::new();
-    assert!(worker(&rig, WorkerOptions { until: Until::Ended, ..Default::default() }).run().await.unwrap().runs.is_empty());
+    let mut harness = EngineHarness::new();
+    assert!(worker(&harness, WorkerOptions { until: Until::Ended, ..Default::default() }).run().await.unwrap().runs.is_empty());
     let approve = request(What::Approve { gate: "send".into(), in_advance: false, seen: None, plan: None });
     for (request, end) in [(start("flow", Vec::new()), None), (approve, Some(RunEnd::Completed(Json::of(&3).unwrap())))] {
-        record_offline(&mut rig.journal, &request, rig.clock.now()).unwrap().unwrap();
-        assert_eq!(worker(&rig, WorkerOptions::default()).run().await.unwrap().runs[0].ended, end);
+        record_offline(&mut harness.journal, &request, harness.clock.now()).unwrap().unwrap();
+        assert_eq!(worker(&harness, WorkerOptions::default()).run().await.unwrap().runs[0].ended, end);
     }
-    assert_eq!(rig.said.all(), ["packed", "sent"]);
+    assert_eq!(harness.echoed.all(), ["packed", "sent"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_default_worker_returns_at_the_gate_of_a_child() {
-    let mut rig = Rig::new();
-    record_offline(&mut rig.journal, &start("parent", Vec::new()), rig.clock.now()).unwrap().unwrap();
-    let report = tokio::time::timeout(HOUR, worker(&rig, WorkerOptions::default()).run()).await.unwrap().unwrap();
+    let mut harness = EngineHarness::new();
+    record_offline(&mut harness.journal, &start("parent", Vec::new()), harness.clock.now()).unwrap().unwrap();
+    let report = tokio::time::timeout(HOUR, worker(&harness, WorkerOptions::default()).run()).await.unwrap().unwrap();
     assert_eq!(report.runs.iter().flat_map(windlass_engine::OpenRun::open_gates).collect::<Vec<_>>(), ["send"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_job_waits_for_its_start_and_a_repeated_one_is_refused_after_a_restart() {
-    let rig = Rig::new();
+    let harness = EngineHarness::new();
     let start = start("flow", vec!["send".into()]);
     for answer in [Ok(()), Err(Refusal::RunExists { run: start.run })] {
-        let worker = worker(&rig, WorkerOptions::job());
+        let worker = worker(&harness, WorkerOptions::job());
         let handle = worker.handle();
         let running = tokio::spawn(worker.run());
         idle().await;
         assert_eq!(handle.tell(start.clone()).await, Ok(answer));
         running.await.unwrap().unwrap();
     }
-    assert_eq!(rig.said.all(), ["packed", "sent"]);
+    assert_eq!(harness.echoed.all(), ["packed", "sent"]);
 }
 
 /// Neither the options nor `Until` can grow without breaking this.

@@ -10,7 +10,7 @@ use windlass_engine::{
     WorkflowDef, WorkflowError,
 };
 
-use crate::rig::{FLOW, HOUR, Rig, SAY, idle};
+use crate::harness::{ECHO_STEP, EngineHarness, FLOW, HOUR, idle};
 
 const STEP: StepDef<u32, String> = StepDef::new("step", Effect::Declare);
 const CHARGE: StepDef<(), u32> = StepDef::new("charge", Effect::Once);
@@ -28,18 +28,18 @@ async fn a_large_value_fails_its_step_and_the_run_replays() {
             async |_, case| if case == 0 { Ok(large()) } else { Err(ActivityError::permanent("wordy", large())) },
         )
         .define(&FLOW, async |ctx, case| {
-            let result = if case == 2 { ctx.call(&SAY, large()).await } else { ctx.call(&STEP, case).await.map(drop) };
+            let result = if case == 2 { ctx.call(&ECHO_STEP, large()).await } else { ctx.call(&STEP, case).await.map(drop) };
             ctx.sleep(HOUR).await?;
             let Err(WorkflowError::Activity { error, .. }) = result else { return Ok(0) };
             Err(WorkflowError::Failed(error.code))
         });
     for (case, code) in (0..).zip(["too-large", "wordy", "too-large"]) {
-        let rig = Rig::new();
-        let engine = rig.open(registry.clone()).await;
+        let harness = EngineHarness::new();
+        let engine = harness.open(registry.clone()).await;
         engine.start(&FLOW, "a", case).await.unwrap();
-        let engine = rig.restart(engine, registry.clone()).await;
+        let engine = harness.restart(engine, registry.clone()).await;
         assert_eq!(engine.start(&FLOW, "a", case).await.unwrap().result().await, Err(RunError::Failed(code.to_owned())));
-        assert!(rig.said.all().is_empty());
+        assert!(harness.echoed.all().is_empty());
     }
 }
 
@@ -53,7 +53,7 @@ async fn no_other_large_value_stops_the_worker() {
         "continue" => ctx.continue_as_new(&TEXT, large()).await,
         _ => ctx.gate(Gate::new("go", large())).await.map(|_| case),
     });
-    let engine = Rig::new().open(registry).await;
+    let engine = EngineHarness::new().open(registry).await;
     for case in ["result", "hold", "child", "continue"] {
         let error = engine.start(&TEXT, case, case.to_owned()).await.unwrap().result().await.unwrap_err();
         assert!(error.to_string().contains("does not fit an event of 4 MiB"), "{case}: {error}");
@@ -77,7 +77,7 @@ async fn used_up_attempts_park_unless_the_workflow_wants_the_error() {
             let step = ctx.call(&STEP, case).retry(RetryPolicy { attempts: 2, ..RetryPolicy::default() });
             if case == 0 { step } else { step.fail_when_exhausted() }.await.map(|_| case)
         });
-    let engine = Rig::new().open(registry).await;
+    let engine = EngineHarness::new().open(registry).await;
     let run = engine.start(&FLOW, "0", 0).await.unwrap();
     assert!(matches!(run.result().await, Err(RunError::Parked(ParkReason::RetriesExhausted { attempts: 2, .. }))));
     run.unpark("me").await.unwrap();
@@ -88,8 +88,8 @@ async fn used_up_attempts_park_unless_the_workflow_wants_the_error() {
 }
 
 /// A bank that books `takes` after a request, whatever becomes of its sender, and never answers.
-fn slow_bank(rig: &Rig, takes: Duration) -> Registry {
-    let ledger = Arc::new(rig.said.clone());
+fn slow_bank(harness: &EngineHarness, takes: Duration) -> Registry {
+    let ledger = Arc::new(harness.echoed.clone());
     Registry::new()
         .step(&CHARGE, &ledger, move |cx, ()| {
             tokio::spawn(async move {
@@ -110,39 +110,40 @@ fn slow_bank(rig: &Rig, takes: Duration) -> Registry {
 
 #[tokio::test(start_paused = true)]
 async fn a_charge_that_lands_just_after_its_timeout_is_not_repeated() {
-    let rig = Rig::new();
-    let bank = slow_bank(&rig, Duration::from_secs(3));
-    let engine = rig.open(bank.define(&FLOW, async |ctx, _| ctx.call(&CHARGE, ()).timeout(Duration::from_secs(2)).await)).await;
+    let harness = EngineHarness::new();
+    let bank = slow_bank(&harness, Duration::from_secs(3));
+    let engine =
+        harness.open(bank.define(&FLOW, async |ctx, _| ctx.call(&CHARGE, ()).timeout(Duration::from_secs(2)).await)).await;
     assert_eq!(engine.start(&FLOW, "a", 0).await.unwrap().result().await, Ok(1));
     tokio::time::sleep(HOUR).await;
-    assert_eq!(rig.said.all().len(), 1);
+    assert_eq!(harness.echoed.all().len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn restarts_neither_shorten_nor_prolong_the_time_to_settle() {
-    let rig = Rig::new();
-    let registry = slow_bank(&rig, 5 * HOUR).define(&FLOW, async |ctx, _| ctx.call(&CHARGE, ()).settle(6 * HOUR).await);
-    let mut engine = rig.open(registry.clone()).await;
-    let started = rig.clock.now();
+    let harness = EngineHarness::new();
+    let registry = slow_bank(&harness, 5 * HOUR).define(&FLOW, async |ctx, _| ctx.call(&CHARGE, ()).settle(6 * HOUR).await);
+    let mut engine = harness.open(registry.clone()).await;
+    let started = harness.clock.now();
     engine.start(&FLOW, "a", 0).await.unwrap();
     for _ in 0..4 {
-        engine = rig.restart(engine, registry.clone()).await;
+        engine = harness.restart(engine, registry.clone()).await;
         tokio::time::sleep(HOUR).await;
     }
     assert_eq!(engine.start(&FLOW, "a", 0).await.unwrap().result().await, Ok(1));
-    assert_eq!(rig.clock.now().since(started).as_secs() / 60, 360);
+    assert_eq!(harness.clock.now().since(started).as_secs() / 60, 360);
     tokio::time::sleep(10 * HOUR).await;
-    assert_eq!(rig.said.all().len(), 1);
+    assert_eq!(harness.echoed.all().len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_step_in_doubt_parks_even_if_the_workflow_wants_errors() {
-    let without_probe = Registry::new()
+    let without_check = Registry::new()
         .step(&CHARGE, &Arc::new(()), async |_, ()| Err(ActivityError::unknown("lost", "no reply")))
         .define(&FLOW, async |ctx, _| ctx.call(&CHARGE, ()).fail_when_exhausted().await);
-    let hanging_probe = without_probe.clone().outcome_check(&CHARGE, &Arc::new(()), |_, ()| std::future::pending());
-    for registry in [without_probe, hanging_probe] {
-        let run = Rig::new().open(registry).await.start(&FLOW, "a", 0).await.unwrap();
+    let hanging_check = without_check.clone().outcome_check(&CHARGE, &Arc::new(()), |_, ()| std::future::pending());
+    for registry in [without_check, hanging_check] {
+        let run = EngineHarness::new().open(registry).await.start(&FLOW, "a", 0).await.unwrap();
         let result = tokio::time::timeout(2 * HOUR, run.result()).await.unwrap();
         let Err(RunError::Parked(ParkReason::InDoubt { command, .. })) = result else { panic!("{result:?}") };
         run.mark_done(command, &7, "me", "it is on the statement").await.unwrap();
@@ -153,15 +154,15 @@ async fn a_step_in_doubt_parks_even_if_the_workflow_wants_errors() {
 #[tokio::test(start_paused = true)]
 async fn waits_of_different_types_are_joined_and_bounded() {
     let registry = Registry::new().define(&FLOW, async |ctx, _| {
-        let (number, said) = ctx.join(ctx.timeout(HOUR, ctx.signal("number")), ctx.call(&SAY, "both".to_owned())).await;
-        said.and(number).map(Option::unwrap_or_default)
+        let (number, echoed) = ctx.join(ctx.timeout(HOUR, ctx.signal("number")), ctx.call(&ECHO_STEP, "both".to_owned())).await;
+        echoed.and(number).map(Option::unwrap_or_default)
     });
-    let engine = Rig::new().open(registry).await;
+    let engine = EngineHarness::new().open(registry).await;
     let start = async |key| engine.start(&FLOW, key, 0).await.unwrap();
-    let (told, late, cancelled) = (start("told").await, start("late").await, start("cancelled").await);
-    told.signal("number", &4).await.unwrap();
+    let (reported, late, cancelled) = (start("told").await, start("late").await, start("cancelled").await);
+    reported.signal("number", &4).await.unwrap();
     cancelled.cancel("me").await.unwrap();
-    assert_eq!((told.result().await, late.result().await), (Ok(4), Ok(0)));
+    assert_eq!((reported.result().await, late.result().await), (Ok(4), Ok(0)));
     assert!(matches!(cancelled.result().await, Err(RunError::Cancelled(_))));
 }
 
@@ -176,7 +177,7 @@ async fn a_deadline_neither_swallows_a_cancellation_nor_breaks_a_change_off_for_
             let charged = ctx.timeout(HOUR, ctx.call(&CHARGE, ())).await;
             Err(WorkflowError::Failed(format!("{charged:?} {:?}", ctx.sleep(HOUR).await)))
         });
-    let run = Rig::new().open(registry).await.start(&FLOW, "a", 0).await.unwrap();
+    let run = EngineHarness::new().open(registry).await.start(&FLOW, "a", 0).await.unwrap();
     idle().await;
     run.cancel("me").await.unwrap();
     assert_eq!(run.result().await, Err(RunError::Cancelled("Ok(Some(3)) Err(Cancelled)".to_owned())));
@@ -184,10 +185,10 @@ async fn a_deadline_neither_swallows_a_cancellation_nor_breaks_a_change_off_for_
 
 #[tokio::test(start_paused = true)]
 async fn a_deadline_does_not_abandon_a_charge_in_doubt() {
-    let rig = Rig::new();
-    let registry = slow_bank(&rig, 2 * HOUR)
+    let harness = EngineHarness::new();
+    let registry = slow_bank(&harness, 2 * HOUR)
         .define(&FLOW, async |ctx, _| Ok(ctx.timeout(HOUR, ctx.call(&CHARGE, ()).settle(3 * HOUR)).await?.unwrap_or(0)));
-    assert_eq!(rig.open(registry).await.start(&FLOW, "a", 0).await.unwrap().result().await, Ok(1));
+    assert_eq!(harness.open(registry).await.start(&FLOW, "a", 0).await.unwrap().result().await, Ok(1));
 }
 
 #[tokio::test(start_paused = true)]
@@ -196,6 +197,7 @@ async fn a_panic_is_scrubbed_like_any_error() {
         .step(&STEP, &Arc::new(()), async |_, _| panic!("https://me:hunter2hunter2@bank.example is down"))
         .scrubbing()
         .define(&FLOW, async |ctx, case| ctx.call(&STEP, case).retry(RetryPolicy::NEVER).await.map(|_| case));
-    let error = Rig::new().open(registry).await.start(&FLOW, "a", 0).await.unwrap().result().await.unwrap_err().to_string();
+    let error =
+        EngineHarness::new().open(registry).await.start(&FLOW, "a", 0).await.unwrap().result().await.unwrap_err().to_string();
     assert!(error.contains("is down") && !error.contains("hunter2"), "{error}");
 }

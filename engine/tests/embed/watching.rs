@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use windlass_engine::{ActivityError, Effect, Metric, Registry, StepDef, WorkflowDef};
 
-use crate::rig::{FLOW, HOUR, Lines, Rig};
+use crate::harness::{EngineHarness, FLOW, HOUR, Lines};
 
 struct Writer(Arc<Lines>);
 
@@ -42,25 +42,25 @@ async fn steps_run_in_spans_and_are_counted_once() {
             if cx.attempt().number == 1 { Err(ActivityError::transient("busy", "busy")) } else { Ok(()) }
         })
         .define(&FLOW, async |ctx, number| ctx.call(&STEP, ()).await.and(ctx.sleep(HOUR).await).map(|()| number));
-    let rig = Rig::new();
+    let harness = EngineHarness::new();
     for _ in 0..2 {
-        let said = rig.said.clone();
+        let echoed = harness.echoed.clone();
         #[expect(clippy::wildcard_enum_match_arm, reason = "the others are not counted here")]
-        let builder = rig.builder(registry.clone()).metrics(move |metric| match metric {
-            Metric::RunStarted { workflow, .. } => said.push(workflow),
-            Metric::StepRetried { step, code, .. } => said.push(format!("{step} {code}")),
-            Metric::StepEnded { step, ok, duration, .. } => said.push(format!("{step} {ok} {}", duration.as_secs())),
-            Metric::RunEnded { status, duration, .. } => said.push(format!("{status} {}", duration.as_secs())),
+        let builder = harness.builder(registry.clone()).metrics(move |metric| match metric {
+            Metric::RunStarted { workflow, .. } => echoed.push(workflow),
+            Metric::StepRetried { step, code, .. } => echoed.push(format!("{step} {code}")),
+            Metric::StepEnded { step, ok, duration, .. } => echoed.push(format!("{step} {ok} {}", duration.as_secs())),
+            Metric::RunEnded { status, duration, .. } => echoed.push(format!("{status} {}", duration.as_secs())),
             _ => {}
         });
-        let engine = builder.open_with(rig.journal.reopen()).await.unwrap();
+        let engine = builder.open_with(harness.journal.reopen()).await.unwrap();
         let run = engine.start(&FLOW, "a", 0).await.unwrap().id();
         tokio::time::sleep(HOUR * 2 / 3).await;
         engine.shutdown().await.unwrap();
         let line = logged("knocking").unwrap();
         assert!(line.contains(&format!(r#"step{{run={run} workflow="flow" step="knock" attempt=1"#)), "{line}");
     }
-    assert_eq!(rig.said.all(), ["flow", "knock busy", "knock true 2", "completed 3602"]);
+    assert_eq!(harness.echoed.all(), ["flow", "knock busy", "knock true 2", "completed 3602"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -75,7 +75,7 @@ async fn a_workflow_that_blocks_is_named_while_it_does_and_afterwards() {
         }
         Ok(logged(&named).is_some())
     });
-    let run = Rig::new().open(registry).await.start(&BLOCKS, "a", ()).await.unwrap();
+    let run = EngineHarness::new().open(registry).await.start(&BLOCKS, "a", ()).await.unwrap();
     assert_eq!(run.result().await, Ok(true));
     assert!(logged(&format!("workflow blocks (run {:#}) blocked its thread for", run.id())).is_some());
 }

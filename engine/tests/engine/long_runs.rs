@@ -14,12 +14,12 @@ use windlass_engine::{
 const STEPS: u32 = 10_000;
 
 /// What a reader may have in hand ahead of the replay: sixteen parts under way, its own, the one that is being replayed, and some.
-const MOST_AHEAD: u64 = 256 * 20;
+const MAX_AHEAD: u64 = 256 * 20;
 
 #[derive(Clone, Serialize, Deserialize)]
-struct Look(u32);
+struct Observe(u32);
 
-impl Activity for Look {
+impl Activity for Observe {
     const NAME: ActivityName = ActivityName::new("look");
     const EFFECT: Effect = Effect::Observe;
     type World = AtomicU64;
@@ -112,7 +112,7 @@ fn asked(command: u32, look: u32) -> Event {
         command: windlass_engine::CommandId(command),
         activity: "look".to_owned(),
         class: Effect::Observe,
-        input: Json::of(&Look(look)).unwrap(),
+        input: Json::of(&Observe(look)).unwrap(),
         summary: "look".to_owned(),
         site: "here:1".to_owned(),
         approval: None,
@@ -144,7 +144,7 @@ async fn resume(journal: &MemoryJournal, unreadable: Option<u64>) -> Outcome {
         let progress = progress.clone();
         async move { steps(&ctx, &progress).await }
     };
-    let registry = Registry::new().workflow("long", 1, long).workflow("wide", 1, wide).activity::<Look>(&looks);
+    let registry = Registry::new().workflow("long", 1, long).workflow("wide", 1, wide).activity::<Observe>(&looks);
     let watched = Watched { journal: journal.reopen(), replayed, most_ahead: most_ahead.clone(), unreadable };
     let clock = Arc::new(TokioClock::starting_at(Timestamp::from_micros(1)));
     let options = WorkerOptions { until: Until::Settled, ..WorkerOptions::default() };
@@ -154,7 +154,7 @@ async fn resume(journal: &MemoryJournal, unreadable: Option<u64>) -> Outcome {
 
 async fn steps(ctx: &WorkflowContext, progress: &AtomicU64) -> WorkflowResult<u32> {
     for i in 0..STEPS {
-        ctx.run(Look(i)).await?;
+        ctx.run(Observe(i)).await?;
         // Its start, and two events a step.
         progress.fetch_max(u64::from(i) * 2 + 3, Ordering::Relaxed);
     }
@@ -169,7 +169,7 @@ async fn wide(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
         let ctx = ctx.clone();
         async move {
             let shift = if i == WIDTH - 1 && ctx.patched("later") { 1_000 } else { 0 };
-            ctx.run(Look(i + shift)).await
+            ctx.run(Observe(i + shift)).await
         }
     });
     let mut sum = 0;
@@ -194,7 +194,7 @@ async fn a_long_run_is_replayed_as_it_is_read() {
     let outcome = resume(&one_step_left(), None).await;
     assert_eq!(end(&outcome), format!("Completed({STEPS})"));
     assert_eq!(outcome.looks, 1, "only the step that was open is made");
-    assert!(outcome.most_ahead <= MOST_AHEAD, "{} records were read ahead of the replay", outcome.most_ahead);
+    assert!(outcome.most_ahead <= MAX_AHEAD, "{} records were read ahead of the replay", outcome.most_ahead);
 }
 
 // Seen to fail with the reader's error ignored: the run then went on from where the reading had stopped.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use windlass_engine::control::Action;
 use windlass_engine::{Gate, RetryPolicy, WorkflowContext, WorkflowError, WorkflowResult};
 
-use crate::support::{Bench, DeclareTouch, IrreversibleTouch, Mode, OnceTouch, Touch, Wait, touch};
+use crate::support::{DeclareTouch, IrreversibleTouch, Mode, OnceTouch, Touch, Wait, WorkerHarness, touch};
 
 async fn three(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
     for name in ["a", "b", "c"] {
@@ -56,7 +56,7 @@ async fn careful(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
     waited.map(drop)
 }
 
-async fn told(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
+async fn signalled(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
     let first = ctx.signal::<u32>("number").await?;
     let second = ctx.signal::<u32>("number").await?;
     Ok(first * 10 + second)
@@ -76,8 +76,8 @@ async fn refused(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
     }
 }
 
-fn bench() -> Bench {
-    Bench::new(|registry| {
+fn harness() -> WorkerHarness {
+    WorkerHarness::new(|registry| {
         registry
             .workflow("three", 1, three)
             .workflow("sleeper", 1, sleeper)
@@ -88,7 +88,7 @@ fn bench() -> Bench {
             .workflow("impatient", 1, impatient)
             .workflow("heartbeating", 1, heartbeating)
             .workflow("careful", 1, careful)
-            .workflow("told", 1, told)
+            .workflow("told", 1, signalled)
             .workflow("patient", 1, patient)
             .workflow("refused", 1, refused)
     })
@@ -96,13 +96,13 @@ fn bench() -> Bench {
 
 #[tokio::test(start_paused = true)]
 async fn a_result_and_the_next_intent_share_one_commit() {
-    let bench = bench();
-    let run = bench.start("three").await;
-    assert_eq!(bench.state(run), "completed 3");
-    assert_eq!(bench.touched(), ["a", "b", "c"]);
+    let harness = harness();
+    let run = harness.start("three").await;
+    assert_eq!(harness.state(run), "completed 3");
+    assert_eq!(harness.touched(), ["a", "b", "c"]);
     // One for the start with the first intent, one a step.
-    assert_eq!(bench.commits(), 4);
-    insta::assert_snapshot!(bench.history(run), @"
+    assert_eq!(harness.commits(), 4);
+    insta::assert_snapshot!(harness.history(run), @"
     RunStarted
     ActivityScheduled #0
     ActivityCompleted #0
@@ -116,29 +116,29 @@ async fn a_result_and_the_next_intent_share_one_commit() {
 
 #[tokio::test(start_paused = true)]
 async fn a_month_passes_in_no_time_and_costs_two_events() {
-    let bench = bench();
-    let run = bench.start("sleeper").await;
-    assert_eq!(bench.state(run), "completed null");
-    assert_eq!(bench.elapsed_days(), 30);
-    assert_eq!(bench.history(run).lines().filter(|line| line.starts_with("Timer")).count(), 2);
+    let harness = harness();
+    let run = harness.start("sleeper").await;
+    assert_eq!(harness.state(run), "completed null");
+    assert_eq!(harness.elapsed_days(), 30);
+    assert_eq!(harness.history(run).lines().filter(|line| line.starts_with("Timer")).count(), 2);
 }
 
 #[tokio::test(start_paused = true)]
 async fn nothing_happens_that_is_not_on_record() {
     for crash_at in 1..=4 {
-        let bench = bench().crash_at_append(crash_at);
-        bench.start("three").await;
+        let harness = harness().crash_at_append(crash_at);
+        harness.start("three").await;
         // The append that failed carried the intent of the next step, so that step was not made.
-        assert_eq!(bench.touched().len() as u64, crash_at - 1, "crash at append {crash_at}");
+        assert_eq!(harness.touched().len() as u64, crash_at - 1, "crash at append {crash_at}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn used_up_retries_park_and_a_person_lets_the_run_go_on() {
-    let bench = bench();
-    let run = bench.start("impatient").await;
-    assert_eq!(bench.state(run), "parked: wait 3600 s: timed out after 60 s (3 attempts)");
-    insta::assert_snapshot!(bench.history(run), @"
+    let harness = harness();
+    let run = harness.start("impatient").await;
+    assert_eq!(harness.state(run), "parked: wait 3600 s: timed out after 60 s (3 attempts)");
+    insta::assert_snapshot!(harness.history(run), @"
     RunStarted
     ActivityScheduled #0
     ActivityRetryScheduled #0
@@ -147,18 +147,18 @@ async fn used_up_retries_park_and_a_person_lets_the_run_go_on() {
     ActivityStarted #0
     RunParked
     ");
-    bench.world.make_quick();
-    bench.send(run, Action::Unpark).await;
-    assert_eq!(bench.state(run), "completed 4");
+    harness.world.make_quick();
+    harness.send(run, Action::Unpark).await;
+    assert_eq!(harness.state(run), "completed 4");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_silent_attempt_is_broken_off() {
-    let bench = bench();
-    bench.world.fall_silent();
-    let run = bench.start("heartbeating").await;
-    assert!(bench.state(run).starts_with("parked: wait 3600 s: no sign of progress for 90 s"), "{}", bench.state(run));
-    let talking = self::bench();
+    let harness = harness();
+    harness.world.stop_heartbeats();
+    let run = harness.start("heartbeating").await;
+    assert!(harness.state(run).starts_with("parked: wait 3600 s: no sign of progress for 90 s"), "{}", harness.state(run));
+    let talking = self::harness();
     let run = talking.start("heartbeating").await;
     assert_eq!(talking.state(run), "completed 1");
 }
@@ -167,13 +167,13 @@ async fn a_silent_attempt_is_broken_off() {
 async fn an_attempt_in_doubt_is_probed_and_never_repeated() {
     // What the crash left, what the probe says, how the run goes on, and how often the effect took place.
     let check = async |left: Mode, expect: &str, touched: usize| {
-        let bench = bench();
-        bench.world.set_once(left);
-        let run = bench.start_and_kill("once").await;
-        bench.resume().await;
-        assert_eq!(bench.state(run), expect, "{left:?}");
-        assert_eq!(bench.touched().len(), touched, "{left:?}");
-        bench.history(run)
+        let harness = harness();
+        harness.world.set_once(left);
+        let run = harness.start_and_kill("once").await;
+        harness.resume().await;
+        assert_eq!(harness.state(run), expect, "{left:?}");
+        assert_eq!(harness.touched().len(), touched, "{left:?}");
+        harness.history(run)
     };
     let happened = check(Mode::HangAfter, "completed 1", 1).await;
     assert!(happened.contains("ActivityInDoubt #0\nActivityCompleted #0"), "{happened}");
@@ -185,10 +185,10 @@ async fn an_attempt_in_doubt_is_probed_and_never_repeated() {
 #[tokio::test(start_paused = true)]
 async fn a_lost_reply_is_unknown_and_not_failed() {
     let check = async |mode: Mode, expect: &str, touched: usize| {
-        let bench = bench();
-        bench.world.set_once(mode);
-        let run = bench.start("once").await;
-        assert_eq!((bench.state(run).as_str(), bench.touched().len()), (expect, touched), "{mode:?}");
+        let harness = harness();
+        harness.world.set_once(mode);
+        let run = harness.start("once").await;
+        assert_eq!((harness.state(run).as_str(), harness.touched().len()), (expect, touched), "{mode:?}");
     };
     check(Mode::LoseReply, "completed 1", 1).await;
     check(Mode::LoseRequest, "completed 2", 1).await;
@@ -196,97 +196,98 @@ async fn a_lost_reply_is_unknown_and_not_failed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_permanent_error_reaches_the_workflow() {
-    let bench = bench();
-    let run = bench.start("refused").await;
-    assert_eq!(bench.state(run), "failed: gave up: refused");
+    let harness = harness();
+    let run = harness.start("refused").await;
+    assert_eq!(harness.state(run), "failed: gave up: refused");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_gate_waits_for_a_person() {
-    let bench = bench();
-    let run = bench.start("gated").await;
-    assert_eq!(bench.state(run), "waits at go");
+    let harness = harness();
+    let run = harness.start("gated").await;
+    assert_eq!(harness.state(run), "waits at go");
     let gate = || "go".to_owned();
-    let refusal =
-        bench.try_tell(run, Action::Approve { gate: "gone".to_owned(), in_advance: false, seen: None, plan: None }).unwrap_err();
+    let refusal = harness
+        .try_send(run, Action::Approve { gate: "gone".to_owned(), in_advance: false, seen: None, plan: None })
+        .unwrap_err();
     assert_eq!(refusal.to_string(), format!("gate gone is not open in run {run:#}; open: go"));
-    bench.send(run, Action::Approve { gate: gate(), in_advance: false, seen: None, plan: None }).await;
-    assert_eq!(bench.state(run), r#"completed "tester""#);
-    assert_eq!(bench.touched(), ["x"]);
-    let rejected = bench.start("gated").await;
-    bench.send(rejected, Action::Reject { gate: gate() }).await;
-    assert_eq!(bench.state(rejected), "failed: tester rejected gate go");
+    harness.send(run, Action::Approve { gate: gate(), in_advance: false, seen: None, plan: None }).await;
+    assert_eq!(harness.state(run), r#"completed "tester""#);
+    assert_eq!(harness.touched(), ["x"]);
+    let rejected = harness.start("gated").await;
+    harness.send(rejected, Action::Reject { gate: gate() }).await;
+    assert_eq!(harness.state(rejected), "failed: tester rejected gate go");
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_irreversible_needs_an_approval() {
-    let bench = bench();
-    let run = bench.start("unapproved").await;
-    assert!(bench.state(run).contains("irreversible and has no recorded approval"), "{}", bench.state(run));
-    assert_eq!(bench.touched(), Vec::<String>::new());
+    let harness = harness();
+    let run = harness.start("unapproved").await;
+    assert!(harness.state(run).contains("irreversible and has no recorded approval"), "{}", harness.state(run));
+    assert_eq!(harness.touched(), Vec::<String>::new());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_cancelled_run_gives_back_what_it_holds() {
-    let bench = bench();
-    let run = bench.start_and_kill("careful").await;
-    assert_eq!(bench.held(run), ["pool/worker/paused"]);
-    bench.send(run, Action::Cancel).await;
-    assert_eq!(bench.state(run), "cancelled: cancelled");
-    assert_eq!(bench.touched(), ["pause", "unpause"]);
-    assert_eq!(bench.held(run), Vec::<String>::new());
+    let harness = harness();
+    let run = harness.start_and_kill("careful").await;
+    assert_eq!(harness.held(run), ["pool/worker/paused"]);
+    harness.send(run, Action::Cancel).await;
+    assert_eq!(harness.state(run), "cancelled: cancelled");
+    assert_eq!(harness.touched(), ["pause", "unpause"]);
+    assert_eq!(harness.held(run), Vec::<String>::new());
 }
 
 #[tokio::test(start_paused = true)]
 async fn signals_are_kept_in_order_until_asked_for() {
-    let bench = bench();
-    let run = bench.start("told").await;
+    let harness = harness();
+    let run = harness.start("told").await;
     for number in [4, 2] {
         let payload = windlass_engine::Json::of(&number).unwrap();
-        bench.send(run, Action::Signal { signal: "number".to_owned(), payload }).await;
+        harness.send(run, Action::Signal { signal: "number".to_owned(), payload }).await;
     }
-    assert_eq!(bench.state(run), "completed 42");
+    assert_eq!(harness.state(run), "completed 42");
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_loser_of_a_race_is_broken_off() {
-    let bench = bench();
-    let run = bench.start("patient").await;
-    assert_eq!(bench.state(run), r#"completed "gave up""#);
-    assert_eq!(bench.elapsed().as_secs(), 60);
+    let harness = harness();
+    let run = harness.start("patient").await;
+    assert_eq!(harness.state(run), r#"completed "gave up""#);
+    assert_eq!(harness.elapsed().as_secs(), 60);
 }
 
 #[tokio::test(start_paused = true)]
 async fn new_code_that_asks_for_something_else_parks_the_run_and_the_old_code_goes_on() {
-    let bench = bench();
-    let run = bench.start_and_kill("careful").await;
-    let before = bench.history(run);
-    let changed = bench.with_workflow("careful", three);
+    let harness = harness();
+    let run = harness.start_and_kill("careful").await;
+    let before = harness.history(run);
+    let changed = harness.with_workflow("careful", three);
     changed.resume().await;
     assert!(
         changed.state(run).contains("this build of the workflow no longer matches event 2 of the history"),
         "{}",
         changed.state(run)
     );
-    assert!(bench.history(run).starts_with(&before));
-    bench.resume().await;
-    assert_eq!(bench.state(run), "completed null");
+    assert!(harness.history(run).starts_with(&before));
+    harness.resume().await;
+    assert_eq!(harness.state(run), "completed null");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_stop_lets_a_change_finish_and_begins_nothing_new() {
-    let bench = bench();
-    let run = bench.start_and_stop("slow-then-once").await;
-    assert_eq!(bench.history(run), "RunStarted\nActivityScheduled #0\nActivityCompleted #0");
-    bench.resume().await;
-    assert_eq!((bench.state(run).as_str(), bench.touched()), ("completed 1", vec!["slow".to_owned(), "kick".to_owned()]));
-    assert!(!bench.history(run).contains("InDoubt"));
+    let harness = harness();
+    let run = harness.start_and_stop("slow-then-once").await;
+    assert_eq!(harness.history(run), "RunStarted\nActivityScheduled #0\nActivityCompleted #0");
+    harness.resume().await;
+    assert_eq!((harness.state(run).as_str(), harness.touched()), ("completed 1", vec!["slow".to_owned(), "kick".to_owned()]));
+    assert!(!harness.history(run).contains("InDoubt"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn many_runs_share_their_commits() {
-    let bench = bench();
-    bench.start_many("three", 100).await;
-    assert_eq!(bench.touched().len(), 300);
-    assert!(bench.commits() < 40, "{} commits for a hundred runs", bench.commits());
+    let harness = harness();
+    harness.start_many("three", 100).await;
+    assert_eq!(harness.touched().len(), 300);
+    assert!(harness.commits() < 40, "{} commits for a hundred runs", harness.commits());
 }

@@ -28,8 +28,8 @@ async fn host_pod(sim: &Sim, node: &str, path: &str) -> String {
 }
 
 fn text(output: &Output) -> (i32, String) {
-    let said = if output.code == 0 { &output.stdout } else { &output.stderr };
-    (output.code, String::from_utf8_lossy(said).into_owned())
+    let reported = if output.code == 0 { &output.stdout } else { &output.stderr };
+    (output.code, String::from_utf8_lossy(reported).into_owned())
 }
 
 /// Seen to fail with a mount that leads to another node's disk.
@@ -52,8 +52,8 @@ async fn a_host_pod_sees_its_own_node_and_moves_its_directory() {
     central(&sim).kill(NODES[1]);
     assert_eq!(run(&["mv", "-T", "-n", "/host/origin/ovn", "/host/origin/ovn.aside"]).await, (0, String::new()));
     assert!(!central(&sim).directory(NODES[1]).expect("a disk").exists());
-    let said = "mv: cannot stat '/host/origin/ovn': No such file or directory\n";
-    assert_eq!(run(&["mv", "-T", "-n", "/host/origin/ovn", "/host/origin/ovn.other"]).await, (1, said.into()));
+    let reported = "mv: cannot stat '/host/origin/ovn': No such file or directory\n";
+    assert_eq!(run(&["mv", "-T", "-n", "/host/origin/ovn", "/host/origin/ovn.other"]).await, (1, reported.into()));
     assert_eq!(run(&["ls", "-1A", "/host/origin"]).await, (0, "ovn.aside\n".into()));
     assert_eq!(run(&["cat", "/etc/passwd"]).await.0, 1, "what is not mounted is not there");
     assert_eq!(run(&["cat", "/host/origin/../../../etc/passwd"]).await.0, 1, "nor by a detour");
@@ -67,8 +67,8 @@ async fn data_outlives_its_leader_and_is_in_a_backup() {
     let add = async |node: &str, words: &[&str]| text(&exec(&sim, node, words).await);
     assert_eq!(add(NODES[0], &["ovn-nbctl", "ls-add", "blue"]).await, (0, String::new()));
     assert_eq!(add(NODES[1], &["ovn-nbctl", "--no-leader-only", "ls-add", "green"]).await, (0, String::new()));
-    let (code, said) = add(NODES[1], &["ovn-nbctl", "ls-add", "red"]).await;
-    assert_eq!((code, said.as_str()), (1, "ovn-nbctl: unix:/var/run/ovn/ovnnb_db.sock: database connection failed ()\n"));
+    let (code, reported) = add(NODES[1], &["ovn-nbctl", "ls-add", "red"]).await;
+    assert_eq!((code, reported.as_str()), (1, "ovn-nbctl: unix:/var/run/ovn/ovnnb_db.sock: database connection failed ()\n"));
     central(&sim).crash(NODES[0], Northbound);
     settle(&sim, 60).await;
     for node in NODES {

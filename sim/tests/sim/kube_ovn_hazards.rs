@@ -41,7 +41,7 @@ async fn f50_the_databases_of_the_others_are_deleted_after_a_kick() {
         &sim,
         30,
         "the leader's container ends",
-        async |sim| matches!(central(sim).health(NODES[0]), Some(Health::Ended(said)) if said.contains("databases were deleted")),
+        async |sim| matches!(central(sim).health(NODES[0]), Some(Health::Ended(output)) if output.contains("databases were deleted")),
     )
     .await;
     assert!(!file(NODES[0]).exists());

@@ -71,14 +71,14 @@ async fn a_node_without_power_keeps_its_pod_and_nothing_runs_in_it() {
     let pod = central(&sim).pod(NODES[0]).expect("a pod");
     sim.disturb(WorldFault::NodeOff { when: When::default(), node: NODES[0].to_owned(), minutes: Some(30.0) });
     settle(&sim, 600).await;
-    let says = |object: &serde_json::Value| {
+    let reports = |object: &serde_json::Value| {
         let conditions = object["status"]["conditions"].as_array().cloned().unwrap_or_default();
         conditions.iter().find(|one| one["type"] == "Ready").map(|one| one["status"].clone())
     };
-    assert_eq!(says(&get(&sim, &NODE, None, NODES[0])), Some("Unknown".into()));
+    assert_eq!(reports(&get(&sim, &NODE, None, NODES[0])), Some("Unknown".into()));
     let left = get(&sim, &PODS, Some("kube-system"), &pod);
     assert!(left["metadata"]["deletionTimestamp"].is_null() && left["status"]["phase"] == "Running", "{left}");
-    assert_eq!(says(&left), Some("False".into()));
+    assert_eq!(reports(&left), Some("False".into()));
     assert!(matches!(central(&sim).health(NODES[0]), Some(Health::Ended(_))));
     for database in OvnDb::BOTH {
         assert_eq!(central(&sim).status(NODES[0], database).await, None);

@@ -155,9 +155,9 @@ async fn an_address_that_is_not_listed_crashes_and_backs_off() {
     let log = "ERROR! host ip 172.18.0.5 not in env NODE_IPS 172.18.0.3,172.18.0.4,172.18.0.9";
     assert_eq!(central(&sim).health(NODES[2]), Some(Health::Ended(log.into())));
     settle(&sim, 700).await;
-    let said = deployment(&sim, "ovn-central")["status"]["conditions"].clone();
-    let late = said.as_array().expect("conditions").iter().any(|c| c["reason"] == "ProgressDeadlineExceeded");
-    assert!(late, "{said}");
+    let output = deployment(&sim, "ovn-central")["status"]["conditions"].clone();
+    let late = output.as_array().expect("conditions").iter().any(|c| c["reason"] == "ProgressDeadlineExceeded");
+    assert!(late, "{output}");
     assert_eq!(pods(&sim, "ovn-central").iter().filter(|(_, ready)| *ready).count(), 2, "and no other pod is touched");
 }
 

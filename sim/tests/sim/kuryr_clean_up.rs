@@ -10,38 +10,38 @@ use windlass_sim::shape::CniPlugin;
 use windlass_sim::store::resources::NAMESPACES;
 use windlass_sim::{ClusterShape, Sim};
 
-use crate::openstack_support::Cloud;
-use crate::world_support::{get, pass, start};
+use crate::openstack_support::CloudClient;
+use crate::world_support::{advance_minutes, get, start};
 
 const NETWORK: &str = "/network/v2.0";
 const BALANCERS: &str = "/load-balancer/v2/lbaas/loadbalancers";
 
 /// Ids of the objects that a list has.
-async fn ids(cloud: &Cloud, kind: &str, query: &str) -> Vec<String> {
+async fn ids(cloud: &CloudClient, kind: &str, query: &str) -> Vec<String> {
     let body = cloud.get(&format!("{NETWORK}/{kind}?{query}&fields=id")).await.body;
     let all = body[kind.replace('-', "_")].as_array().expect("a list").clone();
     all.iter().map(|object| object["id"].as_str().expect("an id").to_owned()).collect()
 }
 
 /// The tag of this cluster as a filter.
-fn tagged(cloud: &Cloud) -> String {
+fn tagged(cloud: &CloudClient) -> String {
     format!("tags={}", cloud.tag.replace('=', "%3D"))
 }
 
-async fn gone(cloud: &Cloud, path: &str) {
+async fn gone(cloud: &CloudClient, path: &str) {
     let answer = cloud.delete(path).await;
     assert_eq!(answer.code, 204, "{path}: {}", answer.body);
 }
 
-async fn take_balancers(sim: &Sim, cloud: &Cloud) {
+async fn take_balancers(sim: &Sim, cloud: &CloudClient) {
     let found = cloud.get(&format!("{BALANCERS}?{}", tagged(cloud))).await.body["loadbalancers"].clone();
     for balancer in found.as_array().expect("a list") {
         gone(cloud, &format!("{BALANCERS}/{}?cascade=true", balancer["id"].as_str().expect("an id"))).await;
     }
-    pass(sim, 1).await;
+    advance_minutes(sim, 1).await;
 }
 
-async fn take_sub_ports(cloud: &Cloud) {
+async fn take_sub_ports(cloud: &CloudClient) {
     for trunk in ids(cloud, "trunks", &tagged(cloud)).await {
         let path = format!("{NETWORK}/trunks/{trunk}");
         let subs = cloud.get(&format!("{path}/get_subports")).await.body["sub_ports"].clone();
@@ -51,7 +51,7 @@ async fn take_sub_ports(cloud: &Cloud) {
 }
 
 /// The networks of this cluster but that of its machines, each with its subnet.
-async fn networks(cloud: &Cloud) -> Vec<(String, String)> {
+async fn networks(cloud: &CloudClient) -> Vec<(String, String)> {
     let body = cloud.get(&format!("{NETWORK}/networks?{}", tagged(cloud))).await.body;
     let is_kuryrs = |network: &&Value| !network["name"].as_str().expect("a name").ends_with("-openshift");
     let text = |value: &Value| value.as_str().expect("an id").to_owned();
@@ -59,7 +59,7 @@ async fn networks(cloud: &Cloud) -> Vec<(String, String)> {
     all.iter().filter(is_kuryrs).map(|network| (text(&network["id"]), text(&network["subnets"][0]))).collect()
 }
 
-async fn take_networks(cloud: &Cloud, router: &str) {
+async fn take_networks(cloud: &CloudClient, router: &str) {
     for (network, subnet) in networks(cloud).await {
         let path = format!("{NETWORK}/networks/{network}");
         assert_eq!(cloud.delete(&path).await.kind(), "NetworkInUse");
@@ -73,9 +73,9 @@ async fn take_networks(cloud: &Cloud, router: &str) {
     }
 }
 
-async fn clean_up(kuryr: KuryrShape) {
+async fn assert_clean_up_succeeds(kuryr: KuryrShape) {
     let sim = start(ClusterShape { network: CniPlugin::Kuryr, kuryr, ..ClusterShape::default() }, vec![]);
-    let (cloud, openstack) = (Cloud::of(&sim).await, sim.openstack().expect("a cloud").clone());
+    let (cloud, openstack) = (CloudClient::of(&sim).await, sim.openstack().expect("a cloud").clone());
     let before = CloudBaseline::of(&openstack);
     let routers = cloud.get(&format!("{NETWORK}/routers?{}", tagged(&cloud))).await.body["routers"].clone();
     let routers = routers.as_array().expect("a list").clone();
@@ -124,21 +124,21 @@ async fn clean_up(kuryr: KuryrShape) {
     assert!(others.is_empty(), "{}", others.join("\n"));
 }
 
-fn group_name(cloud: &Cloud) -> String {
+fn group_name(cloud: &CloudClient) -> String {
     format!("{}-kuryr-pods-security-group", cloud.tag.trim_start_matches("openshiftClusterID="))
 }
 
 #[tokio::test(start_paused = true)]
 async fn all_of_kuryrs_can_be_taken_away_and_the_installers_router_stays() {
-    clean_up(KuryrShape::default()).await;
+    assert_clean_up_succeeds(KuryrShape::default()).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_router_that_is_not_the_installers_stays_too() {
-    clean_up(KuryrShape { own_router: true, old_names: true, ..KuryrShape::default() }).await;
+    assert_clean_up_succeeds(KuryrShape { own_router: true, old_names: true, ..KuryrShape::default() }).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn snat_ports_go_with_their_interface() {
-    clean_up(KuryrShape { distributed_router: true, ..KuryrShape::default() }).await;
+    assert_clean_up_succeeds(KuryrShape { distributed_router: true, ..KuryrShape::default() }).await;
 }

@@ -11,8 +11,8 @@ use windlass_sim::check::CloudBaseline;
 use windlass_sim::openstack::CloudOwner;
 use windlass_sim::store::resources::{KURYRNETWORKS, KURYRPORTS, NODES, PODS, SERVICES};
 
-use crate::openstack_support::{Cloud, by_password, kuryr};
-use crate::world_support::{get, pass};
+use crate::openstack_support::{CloudClient, by_password, kuryr};
+use crate::world_support::{advance_minutes, get};
 
 #[tokio::test(start_paused = true)]
 async fn tokens_are_given_for_the_right_secret_and_end_after_an_hour() {
@@ -22,7 +22,7 @@ async fn tokens_are_given_for_the_right_secret_and_end_after_an_hour() {
         json!({ "auth": { "identity": { "methods": ["application_credential"],
         "application_credential": { "id": account.application_credential_id, "secret": secret } } } })
     };
-    let mut cloud = Cloud::anonymous(&sim);
+    let mut cloud = CloudClient::anonymous(&sim);
     let refused = cloud.ask(Method::POST, "/identity/v3/auth/tokens", secret("wrong")).await;
     assert_eq!((refused.code, &refused.body["error"]["code"]), (401, &json!(401)));
     let refused = cloud.ask(Method::POST, "/identity/v3/auth/tokens", by_password(&account, "wrong")).await;
@@ -47,7 +47,7 @@ async fn tokens_are_given_for_the_right_secret_and_end_after_an_hour() {
 #[tokio::test(start_paused = true)]
 async fn every_namespace_with_pods_has_a_network_and_every_pod_a_port_on_its_nodes_trunk() {
     let sim = kuryr();
-    let cloud = Cloud::of(&sim).await;
+    let cloud = CloudClient::of(&sim).await;
     let networks = sim.store().list(&KURYRNETWORKS);
     assert!(networks.len() > 4, "{}", networks.len());
     let tag = cloud.tag.clone();
@@ -90,7 +90,7 @@ async fn the_project_holds_another_cluster_and_a_persons_things() {
     let before = CloudBaseline::of(openstack);
     assert!(before.check_others(openstack).is_empty());
     assert!(!CloudBaseline::left_of_kuryr(openstack).is_empty());
-    let cloud = Cloud::of(&sim).await;
+    let cloud = CloudClient::of(&sim).await;
     let lab = objects.iter().find(|object| object.object["name"] == "lab-vm").expect("a port").id.clone();
     assert_eq!(cloud.delete(&format!("/network/v2.0/ports/{lab}")).await.code, 204);
     assert_eq!(before.check_others(openstack).len(), 1, "a port of a person's is gone");
@@ -99,13 +99,13 @@ async fn the_project_holds_another_cluster_and_a_persons_things() {
 #[tokio::test(start_paused = true)]
 async fn a_deleted_pod_loses_its_port_and_its_successor_gets_one() {
     let sim = kuryr();
-    let cloud = Cloud::of(&sim).await;
+    let cloud = CloudClient::of(&sim).await;
     let port = sim.store().list(&KURYRPORTS).into_iter().find(|p| p["metadata"]["namespace"] == "shop-0").expect("a port");
     let name = port["metadata"]["name"].as_str().expect("a name");
     let id = port["status"]["vifs"]["eth0"]["vif"]["versioned_object.data"]["id"].as_str().expect("an id");
     let before = sim.store().list(&KURYRPORTS).len();
     crate::world_support::send(&sim, Method::DELETE, &format!("/api/v1/namespaces/shop-0/pods/{name}"), None).await;
-    pass(&sim, 3).await;
+    advance_minutes(&sim, 3).await;
     assert!(sim.store().get(&PODS, Some("shop-0"), name).is_none(), "Kuryr let it go");
     let gone = cloud.get(&format!("/network/v2.0/ports/{id}")).await;
     assert_eq!((gone.code, gone.kind()), (404, "PortNotFound"));
@@ -116,7 +116,7 @@ async fn a_deleted_pod_loses_its_port_and_its_successor_gets_one() {
 #[tokio::test(start_paused = true)]
 async fn a_load_balancer_takes_its_time_and_its_address_with_it() {
     let sim = kuryr();
-    let (cloud, openstack) = (Cloud::of(&sim).await, sim.openstack().expect("a cloud"));
+    let (cloud, openstack) = (CloudClient::of(&sim).await, sim.openstack().expect("a cloud"));
     let path = "/load-balancer/v2.0/lbaas/loadbalancers";
     let tag = cloud.tag.replace('=', "%3D");
     let all = cloud.get(&format!("{path}?tags={tag}")).await.body["loadbalancers"].as_array().expect("a list").clone();
@@ -129,42 +129,42 @@ async fn a_load_balancer_takes_its_time_and_its_address_with_it() {
     let port = format!("/network/v2.0/ports/{}", all[0]["vip_port_id"].as_str().expect("a port"));
     assert_eq!(delete(id(0)).await.code, 204);
     assert_eq!((delete(id(0)).await.code, cloud.get(&port).await.code), (409, 200), "it is going");
-    pass(&sim, 1).await;
+    advance_minutes(&sim, 1).await;
     assert_eq!((delete(id(0)).await.code, cloud.get(&port).await.code), (404, 404));
     openstack.hold_load_balancer(&id(1), std::time::Duration::from_secs(600));
-    pass(&sim, 9).await;
+    advance_minutes(&sim, 9).await;
     assert_eq!(delete(id(1)).await.code, 409);
-    pass(&sim, 2).await;
+    advance_minutes(&sim, 2).await;
     assert_eq!(delete(id(1)).await.code, 204, "the update is over");
     openstack.fail_deletion(&id(2));
     assert_eq!(delete(id(2)).await.code, 204);
-    pass(&sim, 1).await;
+    advance_minutes(&sim, 1).await;
     assert_eq!(cloud.get(&format!("{path}/{}", id(2))).await.body["loadbalancer"]["provisioning_status"], "ERROR");
     assert_eq!(delete(id(2)).await.code, 204, "what is in error may be deleted");
-    pass(&sim, 1).await;
+    advance_minutes(&sim, 1).await;
     assert_eq!(cloud.get(&format!("{path}/{}", id(2))).await.code, 404);
 }
 
 #[tokio::test(start_paused = true)]
 async fn answers_are_lost_and_services_away_as_told_and_the_audit_knows() {
     let sim = kuryr();
-    let (cloud, openstack) = (Cloud::of(&sim).await, sim.openstack().expect("a cloud"));
+    let (cloud, openstack) = (CloudClient::of(&sim).await, sim.openstack().expect("a cloud"));
     openstack.lose_reply(2);
     let make = || json!({ "network": { "name": "mine" } });
     assert_eq!(cloud.post("/network/v2.0/networks", make()).await.code, 201);
-    assert!(cloud.try_ask(Method::POST, "/network/v2.0/networks", make()).await.is_none(), "the second answer is lost");
+    assert!(cloud.try_request(Method::POST, "/network/v2.0/networks", make()).await.is_none(), "the second answer is lost");
     let found = cloud.get("/network/v2.0/networks?name=mine").await.body["networks"].as_array().map(Vec::len);
     assert_eq!(found, Some(2), "both were made");
     sim.service().set_reachable(false);
     assert_eq!(cloud.get("/network/v2.0/networks").await.code, 200, "the cloud is another machine than the cluster");
     sim.service().set_reachable(true);
     sim.service().cut_off(true);
-    assert!(cloud.try_ask(Method::POST, "/network/v2.0/networks", make()).await.is_none(), "and behind the same network");
+    assert!(cloud.try_request(Method::POST, "/network/v2.0/networks", make()).await.is_none(), "and behind the same network");
     sim.service().cut_off(false);
     openstack.be_unavailable(5);
     assert_eq!(cloud.post("/network/v2.0/networks", make()).await.code, 503);
     assert_eq!(cloud.get("/identity/v3").await.code, 503);
-    pass(&sim, 6).await;
+    advance_minutes(&sim, 6).await;
     assert_eq!(cloud.get("/network/v2.0/networks?name=mine").await.body["networks"].as_array().map(Vec::len), Some(2));
     let audit: Vec<(u16, bool)> = openstack.audit().iter().map(|record| (record.status, record.heard)).collect();
     assert_eq!(audit, [(201, true), (201, false), (503, true)]);
@@ -174,7 +174,7 @@ async fn answers_are_lost_and_services_away_as_told_and_the_audit_knows() {
 #[tokio::test(start_paused = true)]
 async fn a_server_reboots_its_node_once_and_says_what_was_asked_of_it() {
     let sim = kuryr();
-    let cloud = Cloud::of(&sim).await;
+    let cloud = CloudClient::of(&sim).await;
     let servers = cloud.get("/compute/v2.1/servers/detail?name=%5Eworker-0%24").await.body["servers"].clone();
     let cluster = cloud.tag.trim_start_matches("openshiftClusterID=");
     let own = |server: &&Value| server["metadata"]["openshiftClusterID"] == cluster;
@@ -185,8 +185,8 @@ async fn a_server_reboots_its_node_once_and_says_what_was_asked_of_it() {
     assert_eq!((&server["OS-EXT-STS:task_state"], &server["OS-EXT-STS:power_state"]), (&Value::Null, &json!(1)));
     let path = format!("/compute/v2.1/servers/{id}");
     let reboot = |kind: &str| json!({ "reboot": { "type": kind } });
-    let told = cloud.post(&format!("{path}/action"), reboot("SOFT")).await;
-    assert_eq!((told.code, told.body), (202, Value::Null));
+    let reported = cloud.post(&format!("{path}/action"), reboot("SOFT")).await;
+    assert_eq!((reported.code, reported.body), (202, Value::Null));
     assert_eq!(cloud.get(&path).await.body["server"]["OS-EXT-STS:task_state"], "rebooting");
     let refused = cloud.post(&format!("{path}/action"), reboot("SOFT")).await;
     assert_eq!(refused.code, 409);
@@ -196,14 +196,14 @@ async fn a_server_reboots_its_node_once_and_says_what_was_asked_of_it() {
     assert_eq!(cloud.get(&path).await.body["server"]["OS-EXT-STS:task_state"], Value::Null);
     let actions = cloud.get(&format!("{path}/os-instance-actions")).await.body["instanceActions"].clone();
     assert_eq!(actions.as_array().map(Vec::len), Some(1), "what was refused is no action");
-    assert_eq!((&actions[0]["action"], &actions[0]["request_id"]), (&json!("reboot"), &json!(told.request_id)));
-    let one = cloud.get(&format!("{path}/os-instance-actions/{}", told.request_id)).await;
+    assert_eq!((&actions[0]["action"], &actions[0]["request_id"]), (&json!("reboot"), &json!(reported.request_id)));
+    let one = cloud.get(&format!("{path}/os-instance-actions/{}", reported.request_id)).await;
     assert_eq!(one.body["instanceAction"]["action"], "reboot");
     assert_eq!(cloud.post(&format!("{path}/action"), reboot("HARD")).await.code, 202);
     crate::world_support::until(&sim, 30, "another", |sim| sim.reboot_counts()["worker-0"] == 2).await;
-    let gone = cloud.get("/compute/v2.1/servers/nobody").await;
-    assert_eq!((gone.code, &gone.body["itemNotFound"]["message"]), (404, &json!("Instance nobody could not be found.")));
-    pass(&sim, 60).await;
+    let gone = cloud.get("/compute/v2.1/servers/missing").await;
+    assert_eq!((gone.code, &gone.body["itemNotFound"]["message"]), (404, &json!("Instance missing could not be found.")));
+    advance_minutes(&sim, 60).await;
     assert_eq!(sim.reboot_counts().values().sum::<usize>(), 2, "nothing else reboots");
 }
 

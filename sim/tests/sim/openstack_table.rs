@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use http::Method;
 use serde_json::Value;
 
-use crate::openstack_support::{Answer, Cloud, kuryr};
+use crate::openstack_support::{CloudClient, CloudResponse, kuryr};
 
 const TABLE: &str = include_str!("../../../tests/openstack_real/table.json");
 /// Stands for an object that there is not.
@@ -18,7 +18,7 @@ const NOTHING: &str = "00000000-1111-4222-8333-444444444444";
 #[tokio::test(start_paused = true)]
 async fn the_simulated_cloud_answers_as_the_real_one_does() {
     let sim = kuryr();
-    let (cloud, stranger) = (Cloud::of(&sim).await, Cloud::anonymous(&sim));
+    let (cloud, stranger) = (CloudClient::of(&sim).await, CloudClient::anonymous(&sim));
     let rows: Vec<Value> = serde_json::from_str(TABLE).expect("a table");
     let mut kept = BTreeMap::from([("nothing".to_owned(), NOTHING.to_owned())]);
     let mut wrong = vec![];
@@ -57,7 +57,7 @@ fn filled(value: &Value, kept: &BTreeMap<String, String>) -> Value {
     }
 }
 
-fn differences(row: &Value, answer: &Answer, kept: &BTreeMap<String, String>) -> Vec<String> {
+fn differences(row: &Value, answer: &CloudResponse, kept: &BTreeMap<String, String>) -> Vec<String> {
     let mut found = vec![];
     if row["answers"] != answer.code {
         found.push(format!("answers {}, not {}: {}", answer.code, row["answers"], answer.body));

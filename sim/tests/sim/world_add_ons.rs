@@ -7,7 +7,9 @@ use windlass_sim::store::resources::{
 };
 use windlass_sim::{ClusterShape, Sim};
 
-use crate::world_support::{condition, get, node, pass, patch, pool, rolled_out, says, send, start, until};
+use crate::world_support::{
+    advance_minutes, condition, condition_status, get, node, patch, pool, rolled_out, send, start, until,
+};
 
 fn with(names: &str) -> Sim {
     start(ClusterShape::default().with_add_ons(names).expect("known names"), vec![])
@@ -23,7 +25,7 @@ async fn change_workers(sim: &Sim) {
         "spec": { "config": { "ignition": { "version": "3.4.0" }, "storage": { "files": [{ "path": "/etc/more" }] } } } });
     let path = "/apis/machineconfiguration.openshift.io/v1/machineconfigs";
     send(sim, http::Method::POST, path, Some(config)).await;
-    pass(sim, 2).await;
+    advance_minutes(sim, 2).await;
 }
 
 /// upstream: windows-nodes-unmanaged
@@ -33,7 +35,7 @@ async fn windows_nodes_are_in_no_pool() {
     change_workers(&sim).await;
     until(&sim, 24 * 60, "the workers", |sim| rolled_out(sim, "worker")).await;
     let windows = node(&sim, "win-0");
-    assert_eq!((says(&windows, "Ready"), annotation(&windows, "state")), ("True".to_owned(), Value::Null));
+    assert_eq!((condition_status(&windows, "Ready"), annotation(&windows, "state")), ("True".to_owned(), Value::Null));
     assert_eq!(pool(&sim, "worker")["status"]["machineCount"], 4);
     assert_eq!(sim.reboot_counts()["win-0"], 0);
 }
@@ -42,7 +44,7 @@ async fn windows_nodes_are_in_no_pool() {
 #[tokio::test(start_paused = true)]
 async fn a_node_that_leaves_its_pool_loses_the_pools_image_by_a_reboot() {
     let sim = with("image-mode");
-    pass(&sim, 30).await;
+    advance_minutes(&sim, 30).await;
     assert!(sim.reboots().is_empty(), "nothing to do at the start");
     let image = annotation(&node(&sim, "worker-0"), "currentImage");
     assert!(image.as_str().is_some_and(|image| image.contains("@sha256:")), "{image}");
@@ -50,7 +52,7 @@ async fn a_node_that_leaves_its_pool_loses_the_pools_image_by_a_reboot() {
     let wave = json!({ "metadata": { "name": "wave" }, "spec": { "machineConfigSelector": selector,
         "nodeSelector": { "matchLabels": { "node-role.kubernetes.io/wave": "" } } } });
     send(&sim, http::Method::POST, "/apis/machineconfiguration.openshift.io/v1/machineconfigpools", Some(wave)).await;
-    pass(&sim, 2).await;
+    advance_minutes(&sim, 2).await;
     patch(&sim, "/api/v1/nodes/worker-0", json!({ "metadata": { "labels": { "node-role.kubernetes.io/wave": "" } } })).await;
     until(&sim, 120, "the plain image", |sim| {
         let node = node(sim, "worker-0");
@@ -71,7 +73,7 @@ async fn a_changed_image_is_built_while_its_pool_is_paused_and_rolls_out_later()
     patch(&sim, worker, json!({ "spec": { "paused": true } })).await;
     let file = json!({ "spec": { "containerFile": [{ "content": "FROM configs AS final\nRUN dnf install -y htop\n" }] } });
     patch(&sim, "/apis/machineconfiguration.openshift.io/v1/machineosconfigs/worker", file).await;
-    pass(&sim, 30).await;
+    advance_minutes(&sim, 30).await;
     let after = get(&sim, &MACHINEOSCONFIGS, None, "worker")["status"]["currentImagePullSpec"].clone();
     assert!(after != before && sim.reboots().is_empty());
     patch(&sim, worker, json!({ "spec": { "paused": false } })).await;
@@ -87,7 +89,7 @@ async fn a_changed_image_is_built_while_its_pool_is_paused_and_rolls_out_later()
 #[tokio::test(start_paused = true)]
 async fn a_drain_moves_virtual_machines() {
     let sim = with("virtual-machines");
-    pass(&sim, 2).await;
+    advance_minutes(&sim, 2).await;
     let budget = sim.store().list(&PDBS).into_iter().find(|b| b["metadata"]["namespace"] == "machines").expect("a budget");
     assert_eq!(budget["status"]["disruptionsAllowed"], 0);
     let home = |sim: &Sim| get(sim, &VIRTUALMACHINEINSTANCES, Some("machines"), "vm-0")["status"]["nodeName"].clone();
@@ -106,7 +108,7 @@ async fn a_drain_makes_another_instance_the_primary() {
     let primary = |sim: &Sim| get(sim, &POSTGRESQLCLUSTERS, Some("databases"), "orders-0")["status"]["currentPrimary"].clone();
     until(&sim, 24 * 60, "another primary", |sim| primary(sim) != "orders-0-1").await;
     until(&sim, 24 * 60, "the workers", |sim| rolled_out(sim, "worker")).await;
-    pass(&sim, 2).await;
+    advance_minutes(&sim, 2).await;
     assert_eq!(sim.store().list(&PODS).iter().filter(|p| p["metadata"]["namespace"] == "databases").count(), 3);
 }
 
@@ -115,7 +117,7 @@ async fn a_drain_makes_another_instance_the_primary() {
 async fn a_budget_whose_pods_cannot_be_counted_allows_no_eviction() {
     let sim =
         start(ClusterShape { add_ons: AddOns { unsynced_budgets: 1, ..AddOns::default() }, ..ClusterShape::default() }, vec![]);
-    pass(&sim, 2).await;
+    advance_minutes(&sim, 2).await;
     let budget = get(&sim, &PDBS, Some("reports"), "nightly-0");
     let (status, reason, message) = condition(&budget, "DisruptionAllowed");
     assert_eq!((status.as_str(), reason.as_str()), ("False", "SyncFailed"), "{message}");

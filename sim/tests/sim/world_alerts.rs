@@ -8,7 +8,7 @@ use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::shape::AlertShape;
 use windlass_sim::{ClusterShape, Sim};
 
-use crate::world_support::{calm, hop, pass, pause, prepare, start};
+use crate::world_support::{advance_minutes, calm, hop, pause, prepare, start};
 
 async fn ask(sim: &Sim, path: &str, token: &str) -> (u16, Value) {
     let request = Request::get(path).header("authorization", format!("Bearer {token}")).body(Full::<Bytes>::default());
@@ -37,7 +37,7 @@ async fn count(sim: &Sim, query: &str) -> usize {
 #[tokio::test(start_paused = true)]
 async fn a_healthy_cluster_raises_nothing_but_the_watchdog() {
     let sim = calm();
-    pass(&sim, 5).await;
+    advance_minutes(&sim, 5).await;
     assert_eq!(alerts(&sim, "firing").await, ["Watchdog/none"]);
     assert_eq!(count(&sim, "ALERTS{severity=\"critical\",alertstate=\"firing\"}").await, 0);
 }
@@ -53,12 +53,12 @@ async fn a_degraded_operator_is_pending_for_half_an_hour() {
     };
     let sim = start(ClusterShape::default(), vec![fault]);
     let alert = "ClusterOperatorDegraded/warning".to_owned();
-    pass(&sim, 20).await;
+    advance_minutes(&sim, 20).await;
     assert!(alerts(&sim, "pending").await.contains(&alert));
-    pass(&sim, 15).await;
+    advance_minutes(&sim, 15).await;
     assert!(alerts(&sim, "firing").await.contains(&alert));
     assert_eq!(count(&sim, "ALERTS{alertname=~\"ClusterOperator.*\",name=\"dns\",alertstate=\"firing\"}").await, 1);
-    pass(&sim, 60).await;
+    advance_minutes(&sim, 60).await;
     assert_eq!(alerts(&sim, "firing").await, ["Watchdog/none"]);
 }
 
@@ -66,13 +66,13 @@ async fn a_degraded_operator_is_pending_for_half_an_hour() {
 async fn silent_nodes_and_failed_drains_are_told() {
     let silent = WorldFault::NodeSilent { when: When::default(), node: "infra/0".into(), minutes: None };
     let sim = start(ClusterShape { single_replicas: 1, health_check_minutes: None, ..ClusterShape::default() }, vec![silent]);
-    pass(&sim, 20).await;
+    advance_minutes(&sim, 20).await;
     assert!(alerts(&sim, "firing").await.contains(&"KubeNodeNotReady/warning".to_owned()));
     let sim = start(ClusterShape { single_replicas: 1, ..ClusterShape::default() }, vec![]);
     prepare(&sim).await;
     hop(&sim, "4.17.11").await;
     pause(&sim, "worker", false).await;
-    pass(&sim, 90).await;
+    advance_minutes(&sim, 90).await;
     let firing = alerts(&sim, "firing").await;
     for alert in ["MCCDrainError/warning", "ClusterNotUpgradeable/info"] {
         assert!(firing.contains(&alert.to_owned()), "{alert} is not in {firing:?}");
@@ -86,13 +86,13 @@ async fn alerts_of_the_shape_fire_in_their_time() {
         name: "ShopIsDown".into(),
         severity: "critical".into(),
         namespace: "shop-0".into(),
-        summary: "Nobody can buy anything.".into(),
+        summary: "Checkout is down.".into(),
         from_minutes: 10.0,
         minutes: Some(30.0),
     };
     let sim = start(ClusterShape { alerts: vec![critical], ..ClusterShape::default() }, vec![]);
     for (minutes, expected) in [(5, 0), (10, 1), (30, 0)] {
-        pass(&sim, minutes).await;
+        advance_minutes(&sim, minutes).await;
         assert_eq!(count(&sim, "ALERTS{severity=\"critical\"}").await, expected, "after {minutes} minutes more");
     }
 }

@@ -12,8 +12,8 @@ use windlass_sim::store::resources::{CLUSTEROPERATORS, MACHINECONFIGPOOLS, PODS}
 use windlass_sim::{ClusterShape, Sim};
 
 use crate::world_support::{
-    VERSION, calm, completed, condition, get, hop, node, pass, patch, pause, pause_health_check, pool, prepare, request_update,
-    rolled_out, says, set_channel, start, until, version,
+    VERSION, advance_minutes, calm, completed, condition, condition_status, get, hop, node, patch, pause, pause_health_check,
+    pool, prepare, request_update, rolled_out, set_channel, start, until, version,
 };
 
 fn one_node() -> ClusterShape {
@@ -33,7 +33,7 @@ async fn the_only_node_takes_the_api_with_it_when_it_reboots() {
     assert!(["master", "worker", "control-plane"].iter().all(|role| labels[format!("node-role.kubernetes.io/{role}")] == ""));
     assert!(node(&sim, "master-0")["spec"]["taints"].is_null());
     set_channel(&sim, "eus-4.18").await;
-    pass(&sim, 1).await;
+    advance_minutes(&sim, 1).await;
     request_update(&sim, "4.17.11").await;
     until(&sim, 24 * 60, "the outage", |sim| !sim.ledger().api_outages.is_empty()).await;
     assert!(!answers(&sim).await);
@@ -46,7 +46,7 @@ async fn the_only_node_takes_the_api_with_it_when_it_reboots() {
     assert_eq!(sim.reboot_counts()["master-0"], 1);
     assert_eq!((rolled_out(&sim, "master"), pool(&sim, "worker")["status"]["machineCount"].as_u64()), (true, Some(0)));
     let pods = sim.store().list(&PODS);
-    assert!(pods.iter().all(|p| says(p, "Ready") == "True"), "nothing was drained, and all pods are back");
+    assert!(pods.iter().all(|p| condition_status(p, "Ready") == "True"), "nothing was drained, and all pods are back");
 }
 
 #[tokio::test(start_paused = true)]
@@ -75,11 +75,11 @@ async fn a_node_health_check_reboots_a_silent_node_unless_it_is_paused() {
         let path = "/apis/remediation.medik8s.io/v1alpha1/nodehealthchecks/worker-nodes";
         let requests = if paused { json!(["maintenance"]) } else { json!([]) };
         patch(&sim, path, json!({ "spec": { "pauseRequests": requests } })).await;
-        pass(&sim, 40).await;
+        advance_minutes(&sim, 40).await;
         let remediated: Vec<String> = sim.ledger().remediations.iter().map(|r| r.node.clone()).collect();
         assert_eq!(remediated.len(), usize::from(!paused), "{remediated:?}");
         assert_eq!(sim.reboot_counts()["worker-1"], usize::from(!paused));
-        assert_eq!(says(&node(&sim, "worker-1"), "Ready"), "True");
+        assert_eq!(condition_status(&node(&sim, "worker-1"), "Ready"), "True");
         let check = get(&sim, &windlass_sim::store::resources::NODEHEALTHCHECKS, None, "worker-nodes");
         assert_eq!(check["status"]["phase"], if paused { "Paused" } else { "Enabled" });
         assert_eq!((&check["status"]["observedNodes"], &check["status"]["healthyNodes"]), (&json!(6), &json!(6)));
@@ -118,7 +118,7 @@ async fn a_cordon_of_the_clusters_own_is_not_the_clients() {
     let sim = start(ClusterShape::default(), vec![foreign]);
     let before = ClusterBaseline::of(&sim);
     pause_health_check(&sim, false).await;
-    pass(&sim, 5).await;
+    advance_minutes(&sim, 5).await;
     assert_eq!(node(&sim, "worker-0")["spec"]["unschedulable"], true);
     assert!(before.check_reverted(&sim).is_empty());
 }

@@ -5,7 +5,9 @@ use windlass_sim::shape::{NodeSize, PodRequests};
 use windlass_sim::store::resources::{NODES, PODS, STATEFULSETS};
 use windlass_sim::{ClusterShape, Sim};
 
-use crate::world_support::{condition, get, hop, node, pass, pause, pool, prepare, rolled_out, says, start, until};
+use crate::world_support::{
+    advance_minutes, condition, condition_status, get, hop, node, pause, pool, prepare, rolled_out, start, until,
+};
 
 /// A cluster of this shape whose workers are about to be updated.
 async fn rolling(shape: ClusterShape) -> Sim {
@@ -38,7 +40,7 @@ async fn pods_that_fit_on_one_node_wait_for_it() {
     let shape = ClusterShape { local_volumes: 1, pinned_pods: 1, ..ClusterShape::default() };
     let sim = rolling(shape).await;
     until(&sim, 60, "the drain", |sim| is_cordoned(sim, "worker-0")).await;
-    pass(&sim, 2).await;
+    advance_minutes(&sim, 2).await;
     for (ns, why) in [("archive", "volume node affinity conflict"), ("factory", "node(s) were unschedulable")] {
         let [pod] = pods(&sim, ns).try_into().expect("one pod");
         let (status, reason, message) = condition(&pod, "PodScheduled");
@@ -48,10 +50,14 @@ async fn pods_that_fit_on_one_node_wait_for_it() {
     let set = get(&sim, &STATEFULSETS, Some("archive"), "shelf-0");
     assert_eq!((&set["status"]["readyReplicas"], &set["status"]["replicas"]), (&0.into(), &1.into()));
     until(&sim, 24 * 60, "the workers", |sim| rolled_out(sim, "worker")).await;
-    pass(&sim, 2).await;
+    advance_minutes(&sim, 2).await;
     for ns in ["archive", "factory"] {
         let [pod] = pods(&sim, ns).try_into().expect("one pod");
-        assert_eq!((pod["spec"]["nodeName"].as_str(), says(&pod, "Ready").as_str()), (Some("worker-0"), "True"), "{ns}");
+        assert_eq!(
+            (pod["spec"]["nodeName"].as_str(), condition_status(&pod, "Ready").as_str()),
+            (Some("worker-0"), "True"),
+            "{ns}"
+        );
     }
     assert_eq!(get(&sim, &STATEFULSETS, Some("archive"), "shelf-0")["status"]["readyReplicas"], 1);
 }
@@ -62,7 +68,7 @@ async fn budgets_that_allow_nothing_hold_the_drain() {
     let double = ClusterShape { doubly_guarded: 1, ..ClusterShape::default() };
     for (shape, ns, left) in [(single, "ledger", 1), (double, "treasury", 2)] {
         let sim = rolling(shape).await;
-        until(&sim, 180, "the report", |sim| says(&pool(sim, "worker"), "Degraded") == "True").await;
+        until(&sim, 180, "the report", |sim| condition_status(&pool(sim, "worker"), "Degraded") == "True").await;
         assert!(condition(&pool(&sim, "worker"), "NodeDegraded").2.contains("failed to drain node: worker-0"));
         assert_eq!(pods(&sim, ns).len(), left);
         assert_eq!(sim.reboot_counts()["worker-0"], 0);
@@ -94,7 +100,7 @@ async fn pods_that_ask_for_too_much_find_no_other_node() {
     until(&sim, 60, "a pod without a place", |sim| !unplaced(sim).is_empty()).await;
     assert!(unplaced(&sim).iter().any(|m| m.contains("Insufficient cpu")), "{:?}", unplaced(&sim));
     until(&sim, 48 * 60, "the workers", |sim| rolled_out(sim, "worker")).await;
-    pass(&sim, 10).await;
+    advance_minutes(&sim, 10).await;
     assert!(unplaced(&sim).is_empty(), "there is room again");
     assert!(sim.store().list(&NODES).iter().all(|n| n["spec"]["unschedulable"].is_null()));
 }

@@ -14,8 +14,8 @@ use windlass_sim::store::resources::{
 };
 use windlass_sim::{ClusterShape, Sim};
 
-use crate::openstack_support::{Cloud, kuryr};
-use crate::world_support::{condition, get, pass, patch, rolled_out, says, send, start, until};
+use crate::openstack_support::{CloudClient, kuryr};
+use crate::world_support::{advance_minutes, condition, condition_status, get, patch, rolled_out, send, start, until};
 
 const OPERATOR: &str = "/apis/operator.openshift.io/v1/networks/cluster";
 const CONFIG: &str = "/apis/config.openshift.io/v1/networks/cluster";
@@ -35,16 +35,17 @@ async fn migrate(sim: &Sim) {
     }
     patch(sim, CONFIG, json!({ "spec": { "networkType": OVN } })).await;
     until(sim, 5, "the switch", |sim| plugin(sim) == OVN).await;
-    let cloud = Cloud::of(sim).await;
+    let cloud = CloudClient::of(sim).await;
     for node in sim.store().list(&NODES) {
         let server = node["spec"]["providerID"].as_str().and_then(|id| id.strip_prefix("openstack:///")).expect("a server");
-        let told = cloud.post(&format!("/compute/v2.1/servers/{server}/action"), json!({ "reboot": { "type": "SOFT" } })).await;
-        assert_eq!(told.code, 202);
+        let reported =
+            cloud.post(&format!("/compute/v2.1/servers/{server}/action"), json!({ "reboot": { "type": "SOFT" } })).await;
+        assert_eq!(reported.code, 202);
     }
     until(sim, 60, "the outage", |sim| !sim.ledger().api_outages.is_empty()).await;
     assert_eq!(cloud.get("/network/v2.0/networks").await.code, 200, "the cloud answers while the cluster does not");
     until(sim, 120, "two reboots each", |sim| sim.reboot_counts().values().all(|times| *times == 2)).await;
-    until(sim, 120, "health", |sim| says(&get(sim, &CLUSTEROPERATORS, None, "ingress"), "Available") == "True").await;
+    until(sim, 120, "health", |sim| condition_status(&get(sim, &CLUSTEROPERATORS, None, "ingress"), "Available") == "True").await;
 }
 
 /// A pod that Kuryr keeps, in a namespace of applications.
@@ -70,7 +71,7 @@ async fn kuryr_lets_pods_go_until_another_plugin_runs_and_nobody_does_after() {
     assert!(CloudBaseline::left_of_kuryr(&openstack).len() > 20, "nothing cleans up by itself");
     let (ns, pod) = kept_pod(&sim);
     send(&sim, Method::DELETE, &format!("/api/v1/namespaces/{ns}/pods/{pod}"), None).await;
-    pass(&sim, 60).await;
+    advance_minutes(&sim, 60).await;
     let stays = get(&sim, &PODS, Some(&ns), &pod);
     assert!(stays["metadata"]["deletionTimestamp"].is_string());
     assert!(sim.store().get(&KURYRPORTS, Some(&ns), &pod).is_some());
@@ -86,7 +87,7 @@ async fn the_namespace_of_kuryr_waits_for_what_is_kept_in_it() {
     assert!(sim.store().get(&NAMESPACES, None, "openshift-kuryr").is_none(), "nothing in it is kept");
     assert!(sim.store().get(&SERVICES, Some("openshift-kuryr"), "service-subnet-gateway-ip").is_none());
     send(&sim, Method::DELETE, "/api/v1/namespaces/shop-0", None).await;
-    pass(&sim, 60).await;
+    advance_minutes(&sim, 60).await;
     let (_, _, message) = condition(&get(&sim, &NAMESPACES, None, "shop-0"), "NamespaceFinalizersRemaining");
     assert!(message.contains("kuryrnetwork.finalizers.kuryr.openstack.org in 1 resource instances"), "{message}");
     assert!(get(&sim, &KURYRNETWORKS, Some("shop-0"), "shop-0")["metadata"]["deletionTimestamp"].is_string());
@@ -97,7 +98,7 @@ async fn from_kuryr_the_only_way_leads_to_ovn_kubernetes() {
     let sim = kuryr();
     assert_eq!(plugin(&sim), "Kuryr");
     patch(&sim, OPERATOR, json!({ "spec": { "migration": { "networkType": "OpenShiftSDN" } } })).await;
-    pass(&sim, 10).await;
+    advance_minutes(&sim, 10).await;
     let (status, _, message) = condition(&get(&sim, &CLUSTEROPERATORS, None, "network"), "Degraded");
     assert_eq!(status, "True");
     assert!(message.contains("only OVNKubernetes is supported as a target"), "{message}");
@@ -114,7 +115,7 @@ async fn services_get_new_addresses_and_a_fixed_one_waits_for_kuryrs_balancer() 
     let (web, fixed) = (address("web"), address("fixed"));
     migrate(&sim).await;
     assert_ne!(address("web"), web);
-    let cloud = Cloud::of(&sim).await;
+    let cloud = CloudClient::of(&sim).await;
     let floating = async |address: &str| {
         cloud.get(&format!("/network/v2.0/floatingips?floating_ip_address={address}")).await.body["floatingips"][0].clone()
     };
@@ -122,13 +123,13 @@ async fn services_get_new_addresses_and_a_fixed_one_waits_for_kuryrs_balancer() 
     assert_eq!(floating(&fixed).await["port_id"], old["port_id"]);
     let balancers = "/load-balancer/v2/lbaas/loadbalancers";
     cloud.delete(&format!("{balancers}/{}?cascade=true", text(&old["id"]))).await;
-    pass(&sim, 6).await;
+    advance_minutes(&sim, 6).await;
     let new = cloud.get(&format!("{balancers}?name=kube_service_kubernetes_shop-0_fixed")).await.body;
     assert_eq!(floating(&fixed).await["port_id"], text(&new["loadbalancers"][0]["vip_port_id"]));
     assert_eq!(address("fixed"), fixed);
 
     send(&sim, Method::DELETE, "/api/v1/namespaces/shop-0/services/fixed", None).await;
-    pass(&sim, 1).await;
+    advance_minutes(&sim, 1).await;
     assert_eq!(floating(&fixed).await["status"], "DOWN", "a user's address outlives its service");
     // Kuryr's address may go; the cloud controller's and the user's may not.
     for (violations, address) in [web, address("web"), fixed].iter().enumerate() {

@@ -14,9 +14,9 @@ async fn a_namespace_stays_until_what_is_kept_in_it_is_let_go() {
     let kept = json!({ "metadata": { "name": "kept", "finalizers": ["example.com/keep"] } });
     send(&sim, Method::POST, "/api/v1/namespaces/shop-0/configmaps", Some(kept)).await;
     send(&sim, Method::DELETE, "/api/v1/namespaces/shop-0", None).await;
-    let told =
+    let reported =
         |sim: &windlass_sim::Sim| condition(&get(sim, &NAMESPACES, None, "shop-0"), "NamespaceFinalizersRemaining").0 == "True";
-    until(&sim, 5, "what is left", told).await;
+    until(&sim, 5, "what is left", reported).await;
     let namespace = get(&sim, &NAMESPACES, None, "shop-0");
     assert_eq!(namespace["status"]["phase"], "Terminating");
     let (_, reason, message) = condition(&namespace, "NamespaceContentRemaining");

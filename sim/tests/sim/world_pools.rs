@@ -6,7 +6,9 @@ use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{EVENTS, MACHINECONFIGPOOLS, MACHINECONFIGS, NODES};
 use windlass_sim::{ClusterShape, Sim};
 
-use crate::world_support::{calm, condition, hop, node, pass, patch, pause, pool, prepare, rolled_out, says, send, start, until};
+use crate::world_support::{
+    advance_minutes, calm, condition, condition_status, hop, node, patch, pause, pool, prepare, rolled_out, send, start, until,
+};
 
 const POOLS: &str = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools";
 const CONFIGS: &str = "/apis/machineconfiguration.openshift.io/v1/machineconfigs";
@@ -47,7 +49,8 @@ fn suffix(rendered: &str) -> &str {
 }
 
 fn settled(sim: &Sim, name: &str) -> bool {
-    sim.store().get(&MACHINECONFIGPOOLS, None, name).is_some_and(|p| says(&p, "Updated") == "True") && rolled_out(sim, name)
+    sim.store().get(&MACHINECONFIGPOOLS, None, name).is_some_and(|p| condition_status(&p, "Updated") == "True")
+        && rolled_out(sim, name)
 }
 
 /// A canary pool of the first two workers.
@@ -71,7 +74,7 @@ async fn a_pool_without_nodes_renders_what_the_workers_do_and_is_updated() {
         assert_eq!(status[key], 0, "{key}");
     }
     assert_eq!(
-        (says(&pool(&sim, "canary"), "Degraded"), says(&pool(&sim, "canary"), "Updating")),
+        (condition_status(&pool(&sim, "canary"), "Degraded"), condition_status(&pool(&sim, "canary"), "Updating")),
         ("False".into(), "False".into())
     );
     assert_eq!(status["observedGeneration"], pool(&sim, "canary")["metadata"]["generation"]);
@@ -92,12 +95,12 @@ async fn nodes_move_to_a_pool_and_back_without_a_reboot() {
         label(&sim, name, "canary", Value::Null).await;
     }
     until(&sim, 20, "the workers", |sim| settled(sim, "worker") && count(sim, "worker") == 4).await;
-    pass(&sim, 5).await;
-    assert_eq!((count(&sim, "canary"), says(&pool(&sim, "canary"), "Updated")), (0, "True".into()));
+    advance_minutes(&sim, 5).await;
+    assert_eq!((count(&sim, "canary"), condition_status(&pool(&sim, "canary"), "Updated")), (0, "True".into()));
     delete_pool(&sim, "canary").await;
-    pass(&sim, 5).await;
+    advance_minutes(&sim, 5).await;
     assert!(sim.store().list(&MACHINECONFIGS).iter().all(|mc| !mc["metadata"]["name"].to_string().contains("canary")));
-    assert_eq!(says(&pool(&sim, "worker"), "Degraded"), "False");
+    assert_eq!(condition_status(&pool(&sim, "worker"), "Degraded"), "False");
     assert!(sim.reboots().is_empty(), "{:?}", sim.reboots());
     assert!(sim.store().list(&NODES).iter().all(|n| n["spec"]["unschedulable"].is_null()));
 }
@@ -126,12 +129,12 @@ async fn a_paused_pool_takes_its_nodes_in_and_leaves_their_config_alone() {
     let sim = calm();
     create_pool(&sim, "canary").await;
     pause(&sim, "canary", true).await;
-    pass(&sim, 2).await;
+    advance_minutes(&sim, 2).await;
     label(&sim, "worker-0", "canary", json!("")).await;
-    pass(&sim, 30).await;
+    advance_minutes(&sim, 30).await;
     assert_eq!(count(&sim, "canary"), 1);
     assert_eq!(of_node(&sim, "worker-0", "desiredConfig"), target(&sim, "worker"));
-    assert_eq!(says(&pool(&sim, "canary"), "Updated"), "False");
+    assert_eq!(condition_status(&pool(&sim, "canary"), "Updated"), "False");
 }
 
 #[tokio::test(start_paused = true)]
@@ -140,9 +143,9 @@ async fn deleting_a_pool_under_its_nodes_degrades_them_until_it_is_back() {
     with_canaries(&sim).await;
     let rendered = target(&sim, "canary");
     delete_pool(&sim, "canary").await;
-    until(&sim, 5, "the damage", |sim| says(&pool(sim, "worker"), "Degraded") == "True").await;
+    until(&sim, 5, "the damage", |sim| condition_status(&pool(sim, "worker"), "Degraded") == "True").await;
     assert!(sim.store().get(&MACHINECONFIGS, None, &rendered).is_none());
-    pass(&sim, 24 * 60).await;
+    advance_minutes(&sim, 24 * 60).await;
     for name in ["worker-0", "worker-1"] {
         assert_eq!(of_node(&sim, name, "state"), "Degraded");
         let reason = of_node(&sim, name, "reason");
@@ -153,7 +156,7 @@ async fn deleting_a_pool_under_its_nodes_degrades_them_until_it_is_back() {
     assert!(condition(&worker, "NodeDegraded").2.contains("worker-1 is reporting"), "{}", condition(&worker, "NodeDegraded").2);
     create_pool(&sim, "canary").await;
     until(&sim, 20, "the recovery", |sim| settled(sim, "canary") && count(sim, "canary") == 2).await;
-    assert_eq!(says(&pool(&sim, "worker"), "Degraded"), "False");
+    assert_eq!(condition_status(&pool(&sim, "worker"), "Degraded"), "False");
     assert!(sim.reboots().is_empty());
 }
 
@@ -164,12 +167,13 @@ async fn a_node_in_two_custom_pools_is_in_none() {
         create_pool(&sim, name).await;
         label(&sim, "worker-0", name, json!("")).await;
     }
-    pass(&sim, 10).await;
+    advance_minutes(&sim, 10).await;
     let counts = ["canary", "gpu", "worker"].map(|p| count(&sim, p));
     assert_eq!(counts, [0, 0, 3]);
     let events = sim.store().list(&EVENTS);
-    let told = events.iter().any(|e| e["message"] == "node worker-0 belongs to 2 custom roles, cannot proceed with this Node");
-    assert!(told, "{events:?}");
+    let reported =
+        events.iter().any(|e| e["message"] == "node worker-0 belongs to 2 custom roles, cannot proceed with this Node");
+    assert!(reported, "{events:?}");
     label(&sim, "worker-0", "gpu", Value::Null).await;
     until(&sim, 10, "the canary", |sim| count(sim, "canary") == 1).await;
 }
@@ -177,11 +181,11 @@ async fn a_node_in_two_custom_pools_is_in_none() {
 #[tokio::test(start_paused = true)]
 async fn a_selector_that_selects_no_config_degrades_the_pool() {
     let sim = calm();
-    let spec = json!({ "machineConfigSelector": { "matchLabels": { "role": "nobody" } }, "nodeSelector": { "matchLabels": { "a": "b" } } });
+    let spec = json!({ "machineConfigSelector": { "matchLabels": { "role": "unused" } }, "nodeSelector": { "matchLabels": { "a": "b" } } });
     send(&sim, Method::POST, POOLS, Some(json!({ "metadata": { "name": "odd" }, "spec": spec }))).await;
-    pass(&sim, 2).await;
+    advance_minutes(&sim, 2).await;
     let (status, _, message) = condition(&pool(&sim, "odd"), "RenderDegraded");
-    assert_eq!((status.as_str(), says(&pool(&sim, "odd"), "Degraded").as_str()), ("True", "True"));
+    assert_eq!((status.as_str(), condition_status(&pool(&sim, "odd"), "Degraded").as_str()), ("True", "True"));
     assert!(message.contains("no MachineConfigs found"), "{message}");
 }
 
@@ -203,8 +207,8 @@ async fn canaries_update_on_their_own_and_go_home_without_another_reboot() {
     }
     until(&sim, 20, "the way home", |sim| settled(sim, "worker") && count(sim, "worker") == 4).await;
     sim.store().delete(&MACHINECONFIGPOOLS, None, "canary", &Preconditions::default()).expect("the pool is there");
-    pass(&sim, 10).await;
+    advance_minutes(&sim, 10).await;
     let reboots = sim.reboot_counts();
     assert!((0..4).all(|i| reboots[&format!("worker-{i}")] == 1), "{reboots:?}");
-    assert_eq!(says(&pool(&sim, "worker"), "Degraded"), "False");
+    assert_eq!(condition_status(&pool(&sim, "worker"), "Degraded"), "False");
 }

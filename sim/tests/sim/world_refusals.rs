@@ -8,8 +8,8 @@ use windlass_sim::shape::{AdminGate, CcoMode};
 use windlass_sim::store::resources::CLUSTEROPERATORS;
 
 use crate::world_support::{
-    VERSION, acknowledge, calm, completed, condition, get, hop, pass, patch, prepare, request_update, says, set_channel, start,
-    until, version,
+    VERSION, acknowledge, advance_minutes, calm, completed, condition, condition_status, get, hop, patch, prepare,
+    request_update, set_channel, start, until, version,
 };
 
 /// Asks for `to`, and checks that it is refused for this reason and these words while the old release stays.
@@ -17,10 +17,10 @@ async fn check_refused(shape: ClusterShape, faults: Vec<WorldFault>, to: &str, r
     let (from, image) = (shape.version.clone(), shape.update_graph().release(to).expect("a release of the graph").image());
     let sim = start(shape, faults);
     set_channel(&sim, "eus-4.18").await;
-    pass(&sim, 1).await;
+    advance_minutes(&sim, 1).await;
     patch(&sim, VERSION, json!({ "spec": { "desiredUpdate": { "version": to, "image": image } } })).await;
-    until(&sim, 10, "a refusal", |sim| says(&version(sim), "ReleaseAccepted") == "False").await;
-    pass(&sim, 30).await;
+    until(&sim, 10, "a refusal", |sim| condition_status(&version(sim), "ReleaseAccepted") == "False").await;
+    advance_minutes(&sim, 30).await;
     let refused = version(&sim);
     let (status, seen, message) = condition(&refused, "ReleaseAccepted");
     assert_eq!((status.as_str(), seen.as_str()), ("False", reason), "{message}");
@@ -76,9 +76,9 @@ async fn a_release_that_loads_later_is_accepted_then() {
     };
     let sim = start(ClusterShape::default(), vec![fault]);
     set_channel(&sim, "eus-4.18").await;
-    pass(&sim, 60).await;
+    advance_minutes(&sim, 60).await;
     request_update(&sim, "4.17.11").await;
-    until(&sim, 5, "a refusal", |sim| says(&version(sim), "ReleaseAccepted") == "False").await;
+    until(&sim, 5, "a refusal", |sim| condition_status(&version(sim), "ReleaseAccepted") == "False").await;
     until(&sim, 20, "acceptance", |sim| version(sim)["status"]["desired"]["version"] == "4.17.11").await;
 }
 
@@ -86,17 +86,17 @@ async fn a_release_that_loads_later_is_accepted_then() {
 async fn the_gate_of_the_second_hop_appears_after_the_first() {
     let sim = calm();
     prepare(&sim).await;
-    assert_eq!(says(&version(&sim), "Upgradeable"), "", "nothing forbids the first hop");
+    assert_eq!(condition_status(&version(&sim), "Upgradeable"), "", "nothing forbids the first hop");
     hop(&sim, "4.17.11").await;
     until(&sim, 5, "the gate", |sim| condition(&version(sim), "Upgradeable").1 == "AdminAckRequired").await;
     request_update(&sim, "4.18.5").await;
-    until(&sim, 5, "a refusal", |sim| says(&version(sim), "ReleaseAccepted") == "False").await;
+    until(&sim, 5, "a refusal", |sim| condition_status(&version(sim), "ReleaseAccepted") == "False").await;
     assert!(condition(&version(&sim), "ReleaseAccepted").2.contains("AdminAckRequired"));
-    pass(&sim, 60).await;
+    advance_minutes(&sim, 60).await;
     assert_eq!(version(&sim)["status"]["desired"]["version"], "4.17.11");
     acknowledge(&sim).await;
-    pass(&sim, 1).await;
-    assert_eq!(says(&version(&sim), "Upgradeable"), "", "an acknowledged gate is open at once");
+    advance_minutes(&sim, 1).await;
+    assert_eq!(condition_status(&version(&sim), "Upgradeable"), "", "an acknowledged gate is open at once");
     until(&sim, 24 * 60, "the hop", |sim| completed(sim, "4.18.5")).await;
 }
 
@@ -113,12 +113,12 @@ fn twice_objecting() -> ClusterShape {
 async fn several_objections_are_summed_and_a_patch_update_needs_no_permission() {
     let mut shape = twice_objecting();
     let sim = start(shape.clone(), vec![]);
-    pass(&sim, 5).await;
+    advance_minutes(&sim, 5).await;
     assert_eq!(condition(&version(&sim), "Upgradeable").1, "ClusterOperatorsNotUpgradeable");
     hop(&sim, "4.16.25").await;
     shape.admin_gates.push(AdminGate::api_removals(16));
     let sim = start(shape, vec![]);
-    pass(&sim, 5).await;
+    advance_minutes(&sim, 5).await;
     let reasons = ["Upgradeable", "UpgradeableAdminAckRequired", "UpgradeableClusterOperators"]
         .map(|kind| condition(&version(&sim), kind).1);
     assert_eq!(reasons, ["MultipleReasons", "AdminAckRequired", "ClusterOperatorsNotUpgradeable"]);
@@ -131,13 +131,13 @@ async fn an_update_objects_to_the_next_one_until_two_minutes_after_it() {
     shape.installed_operators.clear();
     let image = shape.update_graph().release("4.19.25").expect("a release of the graph").image();
     let sim = start(shape, vec![]);
-    pass(&sim, 5).await;
-    assert_eq!(says(&version(&sim), "Upgradeable"), "");
+    advance_minutes(&sim, 5).await;
+    assert_eq!(condition_status(&version(&sim), "Upgradeable"), "");
     patch(&sim, VERSION, json!({ "spec": { "desiredUpdate": { "version": "4.19.25", "image": image } } })).await;
     until(&sim, 10, "the objection", |sim| condition(&version(sim), "Upgradeable").1 == "UpdateInProgress").await;
     let done = until(&sim, 24 * 60, "the update", |sim| completed(sim, "4.19.25")).await;
     assert_eq!(condition(&version(&sim), "Upgradeable").1, "UpdateInProgress", "the verdict is as old as two minutes");
-    let free = until(&sim, 5, "the verdict", |sim| says(&version(sim), "Upgradeable").is_empty()).await;
+    let free = until(&sim, 5, "the verdict", |sim| condition_status(&version(sim), "Upgradeable").is_empty()).await;
     assert!(free - done < TimeDelta::seconds(121), "{}", free - done);
 }
 
@@ -148,10 +148,10 @@ async fn a_minor_update_waits_for_a_backup_of_etcd_up_to_4_14() {
     let image = shape.update_graph().release("4.14.11").expect("a release of the graph").image();
     let sim = start(shape, vec![]);
     let backup = |sim: &windlass_sim::Sim| condition(&get(sim, &CLUSTEROPERATORS, None, "etcd"), "RecentBackup").1;
-    pass(&sim, 5).await;
+    advance_minutes(&sim, 5).await;
     assert_eq!(backup(&sim), "ControllerStarted");
     patch(&sim, VERSION, json!({ "spec": { "desiredUpdate": { "version": "4.14.11", "image": image } } })).await;
-    let refused = until(&sim, 5, "a refusal", |sim| says(&version(sim), "ReleaseAccepted") == "False").await;
+    let refused = until(&sim, 5, "a refusal", |sim| condition_status(&version(sim), "ReleaseAccepted") == "False").await;
     let (_, reason, message) = condition(&version(&sim), "ReleaseAccepted");
     assert!(reason == "PreconditionChecks" && message.contains("\"EtcdRecentBackup\""), "{reason}: {message}");
     let accepted = until(&sim, 15, "acceptance", |sim| version(sim)["status"]["desired"]["version"] == "4.14.11").await;
@@ -162,13 +162,13 @@ async fn a_minor_update_waits_for_a_backup_of_etcd_up_to_4_14() {
 #[tokio::test(start_paused = true)]
 async fn a_version_alone_must_be_on_offer() {
     let sim = calm();
-    pass(&sim, 1).await;
+    advance_minutes(&sim, 1).await;
     patch(&sim, VERSION, json!({ "spec": { "desiredUpdate": { "version": "4.17.11" } } })).await;
-    until(&sim, 2, "the verdict", |sim| says(&version(sim), "Invalid") == "True").await;
+    until(&sim, 2, "the verdict", |sim| condition_status(&version(sim), "Invalid") == "True").await;
     assert_eq!(version(&sim)["status"]["desired"]["version"], "4.16.21");
     patch(&sim, VERSION, json!({ "spec": { "desiredUpdate": { "version": "4.16.25" } } })).await;
     until(&sim, 24 * 60, "the update", |sim| completed(sim, "4.16.25")).await;
-    assert_eq!(says(&version(&sim), "Invalid"), "");
+    assert_eq!(condition_status(&version(&sim), "Invalid"), "");
 }
 
 #[tokio::test(start_paused = true)]
@@ -182,16 +182,16 @@ async fn a_channel_changes_what_is_offered_after_a_moment() {
     let offered = |sim: &windlass_sim::Sim, wanted: &str| {
         version(sim)["status"]["availableUpdates"].as_array().is_some_and(|all| all.iter().any(|u| u["version"] == wanted))
     };
-    pass(&sim, 1).await;
+    advance_minutes(&sim, 1).await;
     assert!(offered(&sim, "4.16.25") && !offered(&sim, "4.17.11"));
     set_channel(&sim, "eus-4.18").await;
     assert!(!offered(&sim, "4.17.11"), "the offer is retrieved later");
-    pass(&sim, 1).await;
+    advance_minutes(&sim, 1).await;
     assert!(offered(&sim, "4.17.11"));
-    pass(&sim, 40).await;
+    advance_minutes(&sim, 40).await;
     assert!(!offered(&sim, "4.17.11"), "a withdrawn update is not offered any more");
     set_channel(&sim, "stable-4.12").await;
-    pass(&sim, 1).await;
+    advance_minutes(&sim, 1).await;
     assert_eq!(condition(&version(&sim), "RetrievedUpdates").1, "VersionNotFound");
     assert!(version(&sim)["status"]["availableUpdates"].is_null());
 }

@@ -8,7 +8,7 @@ use windlass_sim::scenario::WorldFault;
 use windlass_sim::store::resources::MACHINES;
 use windlass_sim::{ClusterShape, Sim};
 
-use crate::world_support::{acknowledge, eus_update, hop, pass, prepare, release, request_update, send, start, until};
+use crate::world_support::{acknowledge, advance_minutes, eus_update, hop, prepare, release, request_update, send, start, until};
 
 /// The world faults of a hazard, each node by its own name.
 fn faults_of(number: u8) -> Vec<WorldFault> {
@@ -28,7 +28,7 @@ async fn extra_reboots_and_deletions_of_the_scenario_break_nothing() {
         let sim = start(ClusterShape::default(), faults_of(number));
         let before = ClusterBaseline::of(&sim);
         eus_update(&sim).await;
-        pass(&sim, 60).await;
+        advance_minutes(&sim, 60).await;
         assert_eq!((extra(&sim) > 0, lost(&sim)), (reboots, machines), "F{number}");
         assert_eq!(broken(&sim, &before), Vec::<String>::new(), "F{number}");
     }
@@ -42,11 +42,11 @@ async fn a_machine_that_a_client_deletes_is_named() {
     let machine = machine.expect("the node has a machine")["metadata"]["name"].as_str().unwrap_or_default().to_owned();
     let path = format!("/apis/machine.openshift.io/v1beta1/namespaces/openshift-machine-api/machines/{machine}");
     send(&sim, Method::DELETE, &path, None).await;
-    pass(&sim, 30).await;
+    advance_minutes(&sim, 30).await;
     eus_update(&sim).await;
     let broken = broken(&sim, &before);
-    assert!(broken.iter().any(|said| said.contains(&format!("a client deleted machine {machine}"))), "{broken:?}");
-    assert!(broken.iter().any(|said| said.contains("worker-1 rebooted 0 times")), "{broken:?}");
+    assert!(broken.iter().any(|output| output.contains(&format!("a client deleted machine {machine}"))), "{broken:?}");
+    assert!(broken.iter().any(|output| output.contains("worker-1 rebooted 0 times")), "{broken:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -72,5 +72,5 @@ async fn a_machine_config_that_a_client_adds_costs_reboots_that_are_named() {
     until(&sim, 48 * 60, "the masters", |sim| crate::world_support::rolled_out(sim, "master")).await;
     release(&sim).await;
     let broken = broken(&sim, &before);
-    assert!(broken.iter().any(|said| said.starts_with("master-") && said.contains("rebooted 3 times")), "{broken:?}");
+    assert!(broken.iter().any(|output| output.starts_with("master-") && output.contains("rebooted 3 times")), "{broken:?}");
 }

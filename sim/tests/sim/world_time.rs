@@ -8,7 +8,7 @@ use windlass_sim::scenario::Scenario;
 use windlass_sim::shape::PoolShape;
 use windlass_sim::store::resources::SECRETS;
 
-use crate::world_support::{acknowledge, calm, eus_update, get, hop, pass, prepare, release, start};
+use crate::world_support::{acknowledge, advance_minutes, calm, eus_update, get, hop, prepare, release, start};
 
 #[tokio::test(start_paused = true)]
 async fn the_same_seed_and_the_same_requests_give_the_same_history() {
@@ -27,13 +27,13 @@ async fn the_same_seed_and_the_same_requests_give_the_same_history() {
 #[tokio::test(start_paused = true)]
 async fn an_idle_month_costs_next_to_nothing() {
     let sim = calm();
-    pass(&sim, 10).await;
-    let (changes, begun) = (sim.ledger().changes, Instant::now());
-    pass(&sim, 30 * 24 * 60).await;
+    advance_minutes(&sim, 10).await;
+    let (changes, started) = (sim.ledger().changes, Instant::now());
+    advance_minutes(&sim, 30 * 24 * 60).await;
     let made = sim.ledger().changes - changes;
     // Four signers' certificates are replaced or dropped, each shown by a Secret and all pools.
     assert!((1..60).contains(&made), "nothing but certificates changes in an idle cluster: {made} changes");
-    assert!(begun.elapsed() < Duration::from_millis(200), "{:?}", begun.elapsed());
+    assert!(started.elapsed() < Duration::from_millis(200), "{:?}", started.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
@@ -44,9 +44,9 @@ async fn signers_are_replaced_at_day_292() {
         secret["metadata"]["annotations"]["auth.openshift.io/certificate-not-after"].as_str().unwrap_or_default().to_owned()
     };
     let first = end(&sim);
-    pass(&sim, 176 * 24 * 60).await;
+    advance_minutes(&sim, 176 * 24 * 60).await;
     assert_eq!(end(&sim), first);
-    pass(&sim, 2 * 24 * 60).await;
+    advance_minutes(&sim, 2 * 24 * 60).await;
     assert!(end(&sim) > first);
 }
 
@@ -55,7 +55,7 @@ async fn a_harsh_world_is_survived_with_one_reboot_a_worker() {
     let sim = start(ClusterShape::default(), Scenario::harsh().world);
     let before = ClusterBaseline::of(&sim);
     eus_update(&sim).await;
-    pass(&sim, 5).await;
+    advance_minutes(&sim, 5).await;
     let found = before.check_update(&sim, &["4.17.11", "4.18.5"]);
     assert!(found.is_empty(), "{found:?}");
 }
@@ -64,7 +64,7 @@ async fn a_harsh_world_is_survived_with_one_reboot_a_worker() {
 async fn a_hundred_workers_are_updated() {
     let workers = PoolShape { max_unavailable: "10%".into(), ..PoolShape::new("worker", 98) };
     let shape = ClusterShape { pools: vec![workers, PoolShape::new("infra", 2)], ..ClusterShape::default() };
-    let begun = Instant::now();
+    let started = Instant::now();
     let sim = start(shape, vec![]);
     let before = ClusterBaseline::of(&sim);
     prepare(&sim).await;
@@ -74,5 +74,5 @@ async fn a_hundred_workers_are_updated() {
     release(&sim).await;
     let found = before.check_update(&sim, &["4.17.11", "4.18.5"]);
     assert!(found.is_empty(), "{found:?}");
-    println!("3+100 nodes: {:?}, {} changes", begun.elapsed(), sim.ledger().changes);
+    println!("3+100 nodes: {:?}, {} changes", started.elapsed(), sim.ledger().changes);
 }

@@ -19,7 +19,7 @@ use windlass_engine::{
 };
 
 /// The file that stands for the world.
-struct World(PathBuf);
+struct EffectFile(PathBuf);
 
 /// Adds one line to the world; twice would be seen.
 #[derive(Clone, Serialize, Deserialize)]
@@ -30,20 +30,20 @@ struct AddLine {
 impl Activity for AddLine {
     const NAME: ActivityName = ActivityName::new("add-line");
     const EFFECT: Effect = Effect::Once;
-    type World = World;
+    type World = EffectFile;
     type Output = ();
 
     fn summary(&self) -> String {
         format!("add {}", self.line)
     }
 
-    async fn run(self, cx: ActivityContext<World>) -> Result<(), ActivityError> {
+    async fn run(self, cx: ActivityContext<EffectFile>) -> Result<(), ActivityError> {
         let file = OpenOptions::new().append(true).create(true).open(&cx.world().0);
         let added = file.and_then(|mut file| file.write_all(format!("{}\n", self.line).as_bytes()));
         added.map_err(|error| ActivityError::unknown("file", error.to_string()))
     }
 
-    async fn check_outcome(&self, cx: ActivityContext<World>) -> Result<OutcomeCheck<()>, ActivityError> {
+    async fn check_outcome(&self, cx: ActivityContext<EffectFile>) -> Result<OutcomeCheck<()>, ActivityError> {
         let text = fs::read_to_string(&cx.world().0).unwrap_or_default();
         Ok(if text.lines().any(|line| line == self.line) {
             OutcomeCheck::Happened { output: (), evidence: "the line is there".to_owned() }
@@ -100,11 +100,11 @@ async fn drive(journal: &Path, world: &Path, runs: u64, steps: u64) -> anyhow::R
             println!("{id} 1");
         }
     }
-    let world = Arc::new(World(world.join("effects")));
+    let world = Arc::new(EffectFile(world.join("effects")));
     let registry = Registry::new().workflow("lines", 1, lines).activity::<AddLine>(&world);
     let worker =
         Worker::new(Box::new(journal), registry, clock, WorkerOptions { until: Until::Ended, ..WorkerOptions::default() });
-    let saying = tokio::spawn(say_what_is_acknowledged(worker.handle().watch()));
+    let saying = tokio::spawn(print_acknowledged(worker.handle().watch()));
     worker.run().await?;
     saying.abort();
     Ok(())
@@ -122,7 +122,7 @@ fn start(input: &Input) -> anyhow::Result<Action> {
     })
 }
 
-async fn say_what_is_acknowledged(mut updates: tokio::sync::broadcast::Receiver<Update>) {
+async fn print_acknowledged(mut updates: tokio::sync::broadcast::Receiver<Update>) {
     while let Ok(update) = updates.recv().await {
         if let Update::Recorded(record) = update {
             println!("{} {}", record.run, record.seq);

@@ -178,7 +178,7 @@ async fn an_unknown_database(pods: &Pods) -> Result<Vec<String>> {
     pods.start(&[1], &[1]);
     pods.ready(&[1]).await?;
     let words = ["ovn-appctl", "-t", "/var/run/ovn/ovnnb_db.ctl", "cluster/status", "OVN_Southbound"];
-    Ok(vec![super::said(&pods.run(1, &words).await?)])
+    Ok(vec![super::summarize(&pods.run(1, &words).await?)])
 }
 
 async fn a_kick_of_one_that_hangs(pods: &Pods) -> Result<Vec<String>> {

@@ -58,7 +58,7 @@ fn start(shape: ClusterShape) -> Result<Sim, String> {
 }
 
 /// Whatever passes the check is a cluster that can be built, or is refused in words.
-pub fn judge_snapshot(bytes: &[u8]) -> Result<(), String> {
+pub fn verify_snapshot(bytes: &[u8]) -> Result<(), String> {
     let path = DIR.with(|dir| dir.path().join("cluster.yaml"));
     fs::write(&path, bytes).unwrap();
     let loaded = bounded(bytes.len(), 4 << 20, 100, || SnapshotFile::load(&path))?;
@@ -78,7 +78,7 @@ pub fn raft_statuses() -> Vec<Vec<u8>> {
 }
 
 /// What is refused is refused in few words.
-pub fn judge_raft_status(bytes: &[u8]) -> Result<(), String> {
+pub fn verify_raft_status(bytes: &[u8]) -> Result<(), String> {
     let text = String::from_utf8_lossy(bytes);
     match bounded(text.len(), 64 << 10, 100, || RaftStatus::parse(&text))? {
         Err(error) if error.to_string().len() > 400 => Err(format!("an error of {} bytes", error.to_string().len())),

@@ -27,7 +27,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
 }
 
 /// What decodes is written down again as an equal of itself.
-pub fn judge(bytes: &[u8]) -> Result<(), String> {
+pub fn verify(bytes: &[u8]) -> Result<(), String> {
     let Ok(event) = bounded(bytes.len(), 64 << 10, 64, || serde_json::from_slice::<Event>(bytes))? else { return Ok(()) };
     let text = serde_json::to_string(&event).map_err(|e| e.to_string())?;
     let again: Event = serde_json::from_str(&text).map_err(|e| format!("{text} does not decode again: {e}"))?;

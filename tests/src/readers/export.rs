@@ -12,10 +12,10 @@ use windlass_engine::journal::JournalReader;
 use super::{bounded, corpus};
 
 /// What is taken from an export.
-type Taken = (Archive, Vec<Record>);
+type ParsedExport = (Archive, Vec<Record>);
 
 /// What the key has signed.
-static SIGNED: LazyLock<Vec<Taken>> = LazyLock::new(|| seeds().iter().map(|seed| read(seed).unwrap()).collect());
+static SIGNED: LazyLock<Vec<ParsedExport>> = LazyLock::new(|| seeds().iter().map(|seed| read(seed).unwrap()).collect());
 
 fn key() -> Ed25519KeyPair {
     Ed25519KeyPair::from_seed_unchecked(&[7; 32]).unwrap()
@@ -40,7 +40,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
 }
 
 /// Read to its end or refused in words, and what is proven by a key is what that key signed.
-pub fn judge(bytes: &[u8]) -> Result<(), String> {
+pub fn verify(bytes: &[u8]) -> Result<(), String> {
     let signed = &*SIGNED;
     match bounded(bytes.len(), 1 << 20, 60, || read(bytes))? {
         Ok(taken) if taken.0.signer == Some(public()) && !signed.contains(&taken) => {
@@ -51,7 +51,7 @@ pub fn judge(bytes: &[u8]) -> Result<(), String> {
     }
 }
 
-fn read(bytes: &[u8]) -> Result<Taken, ReadError> {
+fn read(bytes: &[u8]) -> Result<ParsedExport, ReadError> {
     let mut records = Vec::new();
     let archive = archive::read(&mut &*bytes, &mut |record| records.push(record))?;
     Ok((archive, records))

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use windlass_engine::journal::{JournalReader, verify};
+use windlass_engine::journal::{self, JournalReader};
 
 use super::{bounded, corpus};
 
@@ -31,15 +31,15 @@ pub fn seeds() -> Vec<Vec<u8>> {
 }
 
 /// The bytes as a segment, as they are and with their checksums mended.
-pub fn judge(bytes: &[u8]) -> Result<(), String> {
-    judge_as_it_is(bytes)?;
+pub fn verify(bytes: &[u8]) -> Result<(), String> {
+    verify_unmodified(bytes)?;
     let mut bytes = bytes.to_vec();
     reseal(&mut bytes);
-    judge_as_it_is(&bytes)
+    verify_unmodified(&bytes)
 }
 
 /// The bytes as the only segment of a log, read in every way that a command does.
-pub fn judge_as_it_is(bytes: &[u8]) -> Result<(), String> {
+pub fn verify_unmodified(bytes: &[u8]) -> Result<(), String> {
     DIR.with(|dir| read(dir.path(), bytes))
 }
 
@@ -66,7 +66,7 @@ fn read(dir: &Path, bytes: &[u8]) -> Result<(), String> {
     fs::write(dir.join("log/00000001.seg"), bytes).unwrap();
     // The buffer of a scan, the largest record twice, and what a report says.
     bounded(bytes.len(), (4 << 20) * 2 + (1 << 20), 8, || {
-        let report = verify(dir);
+        let report = journal::verify(dir);
         let Ok(reader) = JournalReader::open(dir) else { return Ok(()) };
         let read = reader.records().map_while(Result::ok).count() as u64;
         let heads = reader.runs();

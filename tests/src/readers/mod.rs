@@ -24,17 +24,17 @@ pub struct Reader {
     /// Valid inputs.
     pub seeds: fn() -> Vec<Vec<u8>>,
     /// What must hold for any input.
-    pub judge: fn(&[u8]) -> Result<(), String>,
+    pub verify: fn(&[u8]) -> Result<(), String>,
 }
 
 /// All of them.
 pub const READERS: [Reader; 6] = [
-    Reader { name: "log", seeds: log::seeds, judge: log::judge },
-    Reader { name: "event", seeds: event::seeds, judge: event::judge },
-    Reader { name: "export", seeds: export::seeds, judge: export::judge },
-    Reader { name: "plan", seeds: plan::seeds, judge: plan::judge },
-    Reader { name: "snapshot", seeds: cluster::snapshots, judge: cluster::judge_snapshot },
-    Reader { name: "raft_status", seeds: cluster::raft_statuses, judge: cluster::judge_raft_status },
+    Reader { name: "log", seeds: log::seeds, verify: log::verify },
+    Reader { name: "event", seeds: event::seeds, verify: event::verify },
+    Reader { name: "export", seeds: export::seeds, verify: export::verify },
+    Reader { name: "plan", seeds: plan::seeds, verify: plan::verify },
+    Reader { name: "snapshot", seeds: cluster::snapshots, verify: cluster::verify_snapshot },
+    Reader { name: "raft_status", seeds: cluster::raft_statuses, verify: cluster::verify_raft_status },
 ];
 
 /// A reader may use a fixed amount, and so many bytes for each byte of input. Measured only where [`PeakAlloc`] is the allocator.

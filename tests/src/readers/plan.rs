@@ -53,9 +53,9 @@ pub fn seeds() -> Vec<Vec<u8>> {
 }
 
 /// The bytes as a plan file, as they are and signed anew by a key that is trusted, so that what is behind the signature is reached.
-pub fn judge(bytes: &[u8]) -> Result<(), String> {
-    judge_as_it_is(bytes)?;
-    let Some(bytes) = signed_anew(bytes) else { return Ok(()) };
+pub fn verify(bytes: &[u8]) -> Result<(), String> {
+    verify_unmodified(bytes)?;
+    let Some(bytes) = re_signed(bytes) else { return Ok(()) };
     match bounded(bytes.len(), 64 << 10, 100, || read(&bytes))? {
         Err(PlanFileError::Changed | PlanFileError::Unsigned | PlanFileError::Stranger { .. }) => {
             Err("a plan is refused that a trusted key signed".to_owned())
@@ -66,17 +66,17 @@ pub fn judge(bytes: &[u8]) -> Result<(), String> {
 }
 
 /// What is taken is what the key signed; what is refused is refused in words.
-pub fn judge_as_it_is(bytes: &[u8]) -> Result<(), String> {
+pub fn verify_unmodified(bytes: &[u8]) -> Result<(), String> {
     let signed = &*SIGNED;
     match bounded(bytes.len(), 64 << 10, 100, || read(bytes))? {
-        Ok(read) if !signed.contains(&read) => Err("a plan that nobody signed was taken".to_owned()),
+        Ok(read) if !signed.contains(&read) => Err("an unsigned plan was accepted".to_owned()),
         Err(error) if error.to_string().is_empty() => Err("refused without a word".to_owned()),
         Ok(_) | Err(_) => Ok(()),
     }
 }
 
 /// The plan with the trusted key's signature under what it says now, and the digest of its content.
-fn signed_anew(bytes: &[u8]) -> Option<Vec<u8>> {
+fn re_signed(bytes: &[u8]) -> Option<Vec<u8>> {
     let mut file: PlanFile = serde_json::from_slice(bytes).ok()?;
     file.plan.digest = file.plan.digest_of_content();
     file.signed(public(), &sign).ok().map(String::into_bytes)

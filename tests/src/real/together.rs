@@ -26,11 +26,11 @@ pub fn try_all(cases: &[Case]) -> Result<()> {
                 loop {
                     let case = next.lock().unwrap_or_else(PoisonError::into_inner).next();
                     let Some((name, run)) = case else { return };
-                    let begun = std::time::Instant::now();
+                    let started = std::time::Instant::now();
                     if let Err(error) = alone(*run) {
                         failed.lock().unwrap_or_else(PoisonError::into_inner).push(format!("{name}: {error:#}"));
                     }
-                    println!("{name}: {:.0} s", begun.elapsed().as_secs_f64());
+                    println!("{name}: {:.0} s", started.elapsed().as_secs_f64());
                 }
             });
         }

@@ -24,12 +24,12 @@ pub struct Fault {
     /// The call that is met, from 1.
     pub nth: u64,
     /// What happens.
-    pub what: What,
+    pub what: FaultKind,
 }
 
 /// What happens at the call.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum What {
+pub enum FaultKind {
     /// The process is killed before the call is made.
     KillBefore,
     /// The process is killed once the call is made.
@@ -67,11 +67,11 @@ impl Shim {
         }
         let errno = |errno: rustix::io::Errno| errno.raw_os_error().to_string();
         match fault.what {
-            What::KillBefore => command.env("SHIM_FAULT", "kill-before"),
-            What::KillAfter => command.env("SHIM_FAULT", "kill-after"),
-            What::FailOnce(cause) => command.env("SHIM_FAULT", errno(cause)),
-            What::Fail(cause) => command.env("SHIM_FAULT", errno(cause)).env("SHIM_STAYS", "1"),
-            What::FillUp => {
+            FaultKind::KillBefore => command.env("SHIM_FAULT", "kill-before"),
+            FaultKind::KillAfter => command.env("SHIM_FAULT", "kill-after"),
+            FaultKind::FailOnce(cause) => command.env("SHIM_FAULT", errno(cause)),
+            FaultKind::Fail(cause) => command.env("SHIM_FAULT", errno(cause)).env("SHIM_STAYS", "1"),
+            FaultKind::FillUp => {
                 command.env("SHIM_FAULT", errno(rustix::io::Errno::NOSPC)).env("SHIM_STAYS", "1").env("SHIM_SHORT", "1")
             }
         };

@@ -21,34 +21,23 @@ use windlass_engine::{
 use windlass_sim::kube_ovn::real::RealSettings;
 use windlass_sim::kube_ovn::{Backend, KubeOvn, KubeOvnShape};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
+use windlass_tests::SimulatedTime;
 use windlass_tests::raft::real_raft;
 
 /// A cluster with three members, and what activities need to run on it.
-struct Scene {
+struct Harness {
     sim: Sim,
     cluster: Arc<Cluster>,
     clock: Arc<dyn Clock>,
-    said: Arc<Mutex<Vec<String>>>,
+    output: Arc<Mutex<Vec<String>>>,
 }
 
 /// The cluster's time for activities.
-struct SimulatedTime(SimClock);
-
-impl Clock for SimulatedTime {
-    fn now(&self) -> Timestamp {
-        self.0.now().into()
-    }
-
-    fn sleep_until(&self, at: Timestamp) -> std::pin::Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-        Box::pin(self.0.sleep_until(at.to_datetime()))
-    }
-}
-
 fn node(number: u8) -> String {
     format!("control-plane-{number}")
 }
 
-impl Scene {
+impl Harness {
     async fn begin(real: bool) -> Result<Option<Self>> {
         let backend = if real { real_raft(RealSettings::default()) } else { None };
         if real && backend.is_none() {
@@ -68,14 +57,14 @@ impl Scene {
         let clock: Arc<dyn Clock> = Arc::new(SimulatedTime(sim.clock().clone()));
         let client = kube::Client::new(sim.service(), "default");
         let cluster = Arc::new(Cluster::from_client(client, Settings::simulated(clock.clone())).await?);
-        let scene = Self { sim, cluster, clock, said: Arc::default() };
-        scene.until("both databases to be whole", |central| central.databases.iter().all(Raft::is_whole)).await?;
-        Ok(Some(scene))
+        let harness = Self { sim, cluster, clock, output: Arc::default() };
+        harness.until("both databases to be whole", |central| central.databases.iter().all(Raft::is_whole)).await?;
+        Ok(Some(harness))
     }
 
     fn cx(&self) -> ActivityContext<Cluster> {
-        let said = self.said.clone();
-        let note = move |text: String| said.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(text);
+        let output = self.output.clone();
+        let note = move |text: String| output.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(text);
         let attempt = Attempt { run: RunId::new(Timestamp::from_micros(0), [1; 10]), command: CommandId(0), number: 1 };
         ActivityContext::new(self.cluster.clone(), attempt, self.clock.clone(), Arc::new(note))
     }
@@ -141,7 +130,7 @@ impl Scene {
 
     async fn leads(&self, database: Database) -> Result<u8> {
         let central = Central::look(&self.cluster).await?;
-        let leader = central.raft(database).and_then(|raft| raft.leader).context("somebody leads")?;
+        let leader = central.raft(database).and_then(|raft| raft.leader).context("there is a leader")?;
         let at = central.node_ips.iter().position(|address| *address == leader).context("the leader is a member")?;
         Ok(u8::try_from(at)?)
     }
@@ -163,129 +152,129 @@ impl Scene {
     }
 }
 
-async fn a_follower_goes(scene: &Scene) -> Result<()> {
-    let kick = scene.kick(Database::Northbound, scene.follows(Database::Northbound).await?).await?;
-    let kicked: ServerKicked = scene.run(kick.clone()).await?;
+async fn a_follower_goes(harness: &Harness) -> Result<()> {
+    let kick = harness.kick(Database::Northbound, harness.follows(Database::Northbound).await?).await?;
+    let kicked: ServerKicked = harness.run(kick.clone()).await?;
     ensure!(
         kicked.evidence.contains("said \"started removal\"") && kicked.evidence.contains("is no longer a member"),
         "{kicked:?}"
     );
-    scene.agree(&kick).await?;
+    harness.agree(&kick).await?;
     // A repeat finds it done and sends nothing.
-    let again = scene.run(kick.clone()).await?;
+    let again = harness.run(kick.clone()).await?;
     ensure!(again.evidence.starts_with("it was removed before anything was sent"), "{again:?}");
-    let OutcomeCheck::Happened { .. } = kick.check_outcome(scene.cx()).await? else { bail!("the probe does not see it") };
-    ensure!(scene.kicks()? == 1, "{:?}", scene.kube_ovn()?.kicks());
+    let OutcomeCheck::Happened { .. } = kick.check_outcome(harness.cx()).await? else { bail!("the probe does not see it") };
+    ensure!(harness.kicks()? == 1, "{:?}", harness.kube_ovn()?.kicks());
     // The southbound database is whole; that the sets differ now is seen all the same.
-    let report = scene.check(scene.follows(Database::Southbound).await?).await?;
+    let report = harness.check(harness.follows(Database::Southbound).await?).await?;
     ensure!(report.blockers.iter().any(|line| line.contains("the lists of members do not match")), "{:?}", report.blockers);
     Ok(())
 }
 
-async fn the_leader_goes_past_itself(scene: &Scene) -> Result<()> {
-    let leads = scene.leads(Database::Southbound).await?;
-    let kick = scene.kick(Database::Southbound, leads).await?;
-    let kicked = scene.run(kick.clone()).await?;
+async fn the_leader_goes_past_itself(harness: &Harness) -> Result<()> {
+    let leads = harness.leads(Database::Southbound).await?;
+    let kick = harness.kick(Database::Southbound, leads).await?;
+    let kicked = harness.run(kick.clone()).await?;
     ensure!(kicked.evidence.contains("said \"sent removal request to leader\""), "{kicked:?}");
-    scene.agree(&kick).await?;
-    let kicks = scene.kube_ovn()?.kicks();
+    harness.agree(&kick).await?;
+    let kicks = harness.kube_ovn()?.kicks();
     ensure!(kicks.len() == 1 && kicks[0].node != node(leads), "{kicks:?}");
     Ok(())
 }
 
-async fn nobody_goes_while_another_is_away(scene: &Scene) -> Result<()> {
-    let follows = scene.follows(Database::Northbound).await?;
-    let kick = scene.kick(Database::Northbound, follows).await?;
-    let leads = scene.leads(Database::Northbound).await?;
+async fn no_kick_while_a_member_is_down(harness: &Harness) -> Result<()> {
+    let follows = harness.follows(Database::Northbound).await?;
+    let kick = harness.kick(Database::Northbound, follows).await?;
+    let leads = harness.leads(Database::Northbound).await?;
     let other = (0..3).find(|at| *at != follows && *at != leads).context("a third member")?;
-    scene.kube_ovn()?.suspend(&node(other), true);
-    let error = scene.run(kick.clone()).await.err().context("it was kicked")?;
+    harness.kube_ovn()?.suspend(&node(other), true);
+    let error = harness.run(kick.clone()).await.err().context("it was kicked")?;
     ensure!((error.kind, error.code.as_str()) == (FailureKind::Transient, "quorum-guard"), "{error:?}");
-    ensure!(scene.kicks()? == 0);
+    ensure!(harness.kicks()? == 0);
     // The one that is away may go itself: by its address if it never told its id.
-    let report = scene.check(other).await?;
+    let report = harness.check(other).await?;
     ensure!(report.blockers.is_empty(), "{:?}", report.blockers);
     ensure!(report.warnings.iter().any(|line| line.contains("is removed by its raft address")), "{:?}", report.warnings);
-    let away = scene.kick(Database::Northbound, other).await?;
+    let away = harness.kick(Database::Northbound, other).await?;
     ensure!(away.id.is_none());
-    scene.run(away.clone()).await?;
-    scene.agree(&away).await?;
-    scene.kube_ovn()?.suspend(&node(other), false);
-    scene.agree(&away).await?;
-    ensure!(scene.kicks()? == 1);
+    harness.run(away.clone()).await?;
+    harness.agree(&away).await?;
+    harness.kube_ovn()?.suspend(&node(other), false);
+    harness.agree(&away).await?;
+    ensure!(harness.kicks()? == 1);
     Ok(())
 }
 
 /// The order was carried out and its answer lost, or it never went out: the probe knows.
-async fn a_lost_answer_is_found_by_the_probe(scene: &Scene) -> Result<()> {
-    let kick = scene.kick(Database::Northbound, scene.follows(Database::Northbound).await?).await?;
-    scene.fault("reset_before")?;
-    let error = scene.run(kick.clone()).await.err().context("the order went out")?;
+async fn a_lost_answer_is_found_by_the_probe(harness: &Harness) -> Result<()> {
+    let kick = harness.kick(Database::Northbound, harness.follows(Database::Northbound).await?).await?;
+    harness.fault("reset_before")?;
+    let error = harness.run(kick.clone()).await.err().context("the order went out")?;
     ensure!(error.kind == FailureKind::Unknown, "{error:?}");
-    let OutcomeCheck::DidNotHappen(seen) = kick.check_outcome(scene.cx()).await? else { bail!("it happened") };
-    ensure!(seen.contains("is a member, and no change is in progress") && scene.kicks()? == 0, "{seen}");
-    scene.fault("reset_after")?;
-    let error = scene.run(kick.clone()).await.err().context("its answer came")?;
+    let OutcomeCheck::DidNotHappen(seen) = kick.check_outcome(harness.cx()).await? else { bail!("it happened") };
+    ensure!(seen.contains("is a member, and no change is in progress") && harness.kicks()? == 0, "{seen}");
+    harness.fault("reset_after")?;
+    let error = harness.run(kick.clone()).await.err().context("its answer came")?;
     ensure!(error.kind == FailureKind::Unknown, "{error:?}");
-    let OutcomeCheck::Happened { evidence, .. } = kick.check_outcome(scene.cx()).await? else { bail!("it did not happen") };
-    ensure!(evidence.contains("is no longer a member") && scene.kicks()? == 1, "{evidence}");
-    scene.agree(&kick).await?;
+    let OutcomeCheck::Happened { evidence, .. } = kick.check_outcome(harness.cx()).await? else { bail!("it did not happen") };
+    ensure!(evidence.contains("is no longer a member") && harness.kicks()? == 1, "{evidence}");
+    harness.agree(&kick).await?;
     Ok(())
 }
 
 /// Somebody tells the member itself to leave, between the plan and the kick.
-async fn one_that_left_by_itself_is_out(scene: &Scene) -> Result<()> {
-    let follows = scene.follows(Database::Northbound).await?;
-    let kick = scene.kick(Database::Northbound, follows).await?;
+async fn one_that_left_by_itself_is_out(harness: &Harness) -> Result<()> {
+    let follows = harness.follows(Database::Northbound).await?;
+    let kick = harness.kick(Database::Northbound, follows).await?;
     let words = ["ovn-appctl", "-t", Database::Northbound.control(), "cluster/leave", Database::Northbound.schema()];
-    let left = scene.kube_ovn()?.exec(&node(follows), &words).await.context("a pod")?;
+    let left = harness.kube_ovn()?.exec(&node(follows), &words).await.context("a pod")?;
     ensure!(left.code == 0, "{left:?}");
-    scene.agree(&kick).await?;
-    let kicked = scene.run(kick).await?;
+    harness.agree(&kick).await?;
+    let kicked = harness.run(kick).await?;
     ensure!(kicked.evidence.starts_with("it was removed before anything was sent"), "{kicked:?}");
-    let kicks = scene.kube_ovn()?.kicks();
+    let kicks = harness.kube_ovn()?.kicks();
     ensure!(kicks.len() == 1 && kicks[0].server.is_empty(), "{kicks:?}");
     Ok(())
 }
 
 /// "started removal", and the leader ends before anybody has answered: the removal is lost with it, or it is carried out by the next
 /// leader, whose socket may have had the entry. Either way the probe says what is so.
-async fn a_removal_whose_leader_ends_is_told_by_what_is_so(scene: &Scene) -> Result<()> {
-    let (leads, kube_ovn) = (scene.leads(Database::Northbound).await?, scene.kube_ovn()?);
+async fn a_removal_whose_leader_ends_is_told_by_what_is_so(harness: &Harness) -> Result<()> {
+    let (leads, kube_ovn) = (harness.leads(Database::Northbound).await?, harness.kube_ovn()?);
     let others: Vec<u8> = (0..3).filter(|at| *at != leads).collect();
-    let kick = scene.kick(Database::Northbound, others[0]).await?;
+    let kick = harness.kick(Database::Northbound, others[0]).await?;
     for other in &others {
         kube_ovn.cut(&node(*other), true);
     }
     let id = kick.id.context("it told its id")?.to_string();
     let words = ["ovn-appctl", "-t", Database::Northbound.control(), "cluster/kick", Database::Northbound.schema(), &id];
-    let told = kube_ovn.exec(&node(leads), &words).await.context("a pod")?;
-    ensure!(told.stdout == b"started removal\n", "{told:?}");
+    let reported = kube_ovn.exec(&node(leads), &words).await.context("a pod")?;
+    ensure!(reported.stdout == b"started removal\n", "{reported:?}");
     kube_ovn.kill(&node(leads));
     for other in &others {
         kube_ovn.cut(&node(*other), false);
     }
     let settled = |raft: &Raft| raft.leader.is_some() && raft.voters().all(Server::is_live);
-    let central = scene.until("a leader and its members", |central| settled(&central.databases[0])).await?;
+    let central = harness.until("a leader and its members", |central| settled(&central.databases[0])).await?;
     let lists_it = central.databases[0].voters().any(|server| server.id == kick.id);
-    match kick.check_outcome(scene.cx()).await? {
+    match kick.check_outcome(harness.cx()).await? {
         OutcomeCheck::DidNotHappen(seen) => {
             ensure!(lists_it && seen.contains("is a member, and no change is in progress"), "{seen}");
-            scene.run(kick.clone()).await?;
+            harness.run(kick.clone()).await?;
         }
         OutcomeCheck::Happened { evidence, .. } => {
             ensure!(!lists_it && kube_ovn.model().is_none() && evidence.contains("is no longer a member"), "{evidence}");
         }
         OutcomeCheck::CannotTell(seen) => bail!("it can't tell: {seen}"),
     }
-    scene.agree(&kick).await?;
+    harness.agree(&kick).await?;
     Ok(())
 }
 
 /// A member whose files were emptied, whose address is the first, and that reaches nobody, founds a cluster of its own.
-async fn one_that_founded_its_own_cluster_stops_the_wait(scene: &Scene) -> Result<()> {
-    let kube_ovn = scene.kube_ovn()?;
-    let before = Central::look(&scene.cluster).await?;
+async fn one_that_founded_its_own_cluster_stops_the_wait(harness: &Harness) -> Result<()> {
+    let kube_ovn = harness.kube_ovn()?;
+    let before = Central::look(&harness.cluster).await?;
     let cluster = before.raft(Database::Northbound).and_then(|raft| raft.cluster).context("a cluster")?;
     for other in 1..3 {
         kube_ovn.cut(&node(other), true);
@@ -296,23 +285,23 @@ async fn one_that_founded_its_own_cluster_stops_the_wait(scene: &Scene) -> Resul
         let first = |raft: &Raft| raft.servers.iter().any(|server| server.address == central.node_ips[0] && server.id.is_some());
         central.databases.iter().all(|raft| first(raft) && raft.cluster != Some(cluster))
     };
-    scene.until("the first to found a cluster", foreign).await?;
+    harness.until("the first to found a cluster", foreign).await?;
     for other in 1..3 {
         kube_ovn.cut(&node(other), false);
     }
     let wait =
         AwaitMembers { database: Database::Northbound, cluster, members: before.node_ips, namespace: OvnNamespace::default() };
-    let error = scene.run(wait).await.err().context("they agree")?;
+    let error = harness.run(wait).await.err().context("they agree")?;
     ensure!((error.kind, error.code.as_str()) == (FailureKind::Permanent, "foreign-cluster"), "{error:?}");
     ensure!(error.message.contains("it created its own"), "{error}");
     Ok(())
 }
 
-async fn scene(real: bool, case: impl AsyncFnOnce(&Scene) -> Result<()>) -> Result<()> {
-    let Some(scene) = Scene::begin(real).await? else { return Ok(()) };
-    case(&scene)
+async fn harness(real: bool, case: impl AsyncFnOnce(&Harness) -> Result<()>) -> Result<()> {
+    let Some(harness) = Harness::begin(real).await? else { return Ok(()) };
+    case(&harness)
         .await
-        .with_context(|| format!("said: {:?}", scene.said.lock().unwrap_or_else(std::sync::PoisonError::into_inner)))
+        .with_context(|| format!("said: {:?}", harness.output.lock().unwrap_or_else(std::sync::PoisonError::into_inner)))
 }
 
 macro_rules! on_both {
@@ -320,14 +309,14 @@ macro_rules! on_both {
         mod modelled {
             $(#[tokio::test(start_paused = true)]
             async fn $case() -> anyhow::Result<()> {
-                super::scene(false, super::$case).await
+                super::harness(false, super::$case).await
             })*
         }
 
         mod real {
             $(#[tokio::test]
             async fn $case() -> anyhow::Result<()> {
-                super::scene(true, super::$case).await
+                super::harness(true, super::$case).await
             })*
         }
     };
@@ -336,7 +325,7 @@ macro_rules! on_both {
 on_both! {
     a_follower_goes,
     the_leader_goes_past_itself,
-    nobody_goes_while_another_is_away,
+    no_kick_while_a_member_is_down,
     a_lost_answer_is_found_by_the_probe,
     one_that_left_by_itself_is_out,
     a_removal_whose_leader_ends_is_told_by_what_is_so,

@@ -9,32 +9,36 @@ use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
 use windlass_sim::kube_ovn::real::RealSettings;
 use windlass_sim::kube_ovn::{KubeOvnShape, MemberSelection};
-use windlass_tests::real::{Case, Leaving, Real, try_all, watch_quorum};
+use windlass_tests::real::{Case, LeavingMember, RealOvnHarness, try_all, watch_quorum};
 
-async fn exchange(leaving: Leaving) -> Result<()> {
+async fn exchange(leaving: LeavingMember) -> Result<()> {
     exchange_on("kube-ovn/role=master", leaving).await
 }
 
-async fn exchange_on(label: &str, leaving: Leaving) -> Result<()> {
+async fn exchange_on(label: &str, leaving: LeavingMember) -> Result<()> {
     let shape = KubeOvnShape { label: label.to_owned(), ..KubeOvnShape::default() };
-    let Some(real) = Real::start_on(shape, leaving, RealSettings::default().restart_dead).await.context("the cluster")? else {
+    let Some(real) =
+        RealOvnHarness::start_on(shape, leaving, RealSettings::default().restart_dead).await.context("the cluster")?
+    else {
         return Ok(());
     };
     real.exchanged().await?;
-    real.judge().await
+    real.verify().await
 }
 
 /// The new member joins first: in the vendor's order a raft of two restarts, which is below quorum by design.
 async fn exchange_in_quorum(label: &str, selection: MemberSelection) -> Result<()> {
     let shape = KubeOvnShape { label: label.to_owned(), selection: Some(selection), ..KubeOvnShape::talos() };
-    let Some(real) = Real::start_on(shape, Leaving::Follower, RealSettings::default().restart_dead).await? else { return Ok(()) };
+    let Some(real) = RealOvnHarness::start_on(shape, LeavingMember::Follower, RealSettings::default().restart_dead).await? else {
+        return Ok(());
+    };
     let (mut input, gates) = real.terms();
     input["add_first"] = true.into();
     let run = Box::pin(real.writing(real.stage.start(&input, &gates, None, None)));
     let ((driven, written), lapses) = watch_quorum(real.kube_ovn(), Duration::from_millis(100), run).await;
     driven?;
     ensure!(lapses.is_empty() && written > 4, "{written} writes, {lapses:?}");
-    real.judge().await
+    real.verify().await
 }
 
 const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
@@ -43,11 +47,11 @@ const CASES: [Case; 8] = [
     ("selected by the default label", || exchange_in_quorum("kube-ovn/role=master", MemberSelection::Selector).boxed_local()),
     ("selected by the control plane's label", || exchange_in_quorum(CONTROL_PLANE, MemberSelection::Selector).boxed_local()),
     ("selected by an affinity", || exchange_in_quorum("example.com/ovn=db", MemberSelection::Affinity).boxed_local()),
-    ("the leader of one database", || exchange(Leaving::NorthboundLeader).boxed_local()),
-    ("the leader of both databases", || exchange_on(CONTROL_PLANE, Leaving::LeaderOfBoth).boxed_local()),
-    ("a member that hangs", || exchange(Leaving::Hanging).boxed_local()),
-    ("a dead follower", || exchange_on(CONTROL_PLANE, Leaving::DeadFollower).boxed_local()),
-    ("a dead leader", || exchange(Leaving::DeadLeader).boxed_local()),
+    ("the leader of one database", || exchange(LeavingMember::NorthboundLeader).boxed_local()),
+    ("the leader of both databases", || exchange_on(CONTROL_PLANE, LeavingMember::LeaderOfBoth).boxed_local()),
+    ("a member that hangs", || exchange(LeavingMember::Hanging).boxed_local()),
+    ("a dead follower", || exchange_on(CONTROL_PLANE, LeavingMember::DeadFollower).boxed_local()),
+    ("a dead leader", || exchange(LeavingMember::DeadLeader).boxed_local()),
 ];
 
 #[test]

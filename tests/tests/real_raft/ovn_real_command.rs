@@ -12,8 +12,8 @@ use tokio::process::Command;
 use windlass_engine::journal::{JournalReader, verify};
 use windlass_engine::{Event, Record};
 use windlass_sim::Rng;
-use windlass_tests::real::{JOINING, Leaving, REPLACE, Real};
-use windlass_tests::{LONGEST, kill_after, seeds, windlass};
+use windlass_tests::real::{JOINING, LeavingMember, REPLACE, RealOvnHarness};
+use windlass_tests::{TIMEOUT, kill_after, seeds, windlass};
 
 /// Kills in one trial.
 const KILLS: std::ops::Range<u64> = 6..16;
@@ -48,8 +48,9 @@ fn worker(journal: &Path, kubeconfig: &Path, node: &str) -> Result<Command> {
 
 async fn trial(seed: u64) -> Result<()> {
     let mut rng = Rng::new(seed);
-    let leaving = [Leaving::Follower, Leaving::NorthboundLeader, Leaving::LeaderOfBoth][usize::try_from(rng.range(0..3))?];
-    let Some(real) = Real::start(leaving).await.context("the cluster")? else { return Ok(()) };
+    let leaving = [LeavingMember::Follower, LeavingMember::NorthboundLeader, LeavingMember::LeaderOfBoth]
+        [usize::try_from(rng.range(0..3))?];
+    let Some(real) = RealOvnHarness::start(leaving).await.context("the cluster")? else { return Ok(()) };
     let scratch = tempfile::tempdir()?;
     let journal = scratch.path().join("journal");
     let _server = real.stage.sim.serve(&scratch.path().join("sim"), 0).await?;
@@ -63,23 +64,23 @@ async fn trial(seed: u64) -> Result<()> {
         known = now;
     }
     let last = worker(&journal, &kubeconfig, &real.node)?.spawn()?;
-    let last = tokio::time::timeout(LONGEST, last.wait_with_output()).await.context("the last worker hangs")??;
+    let last = tokio::time::timeout(TIMEOUT, last.wait_with_output()).await.context("the last worker hangs")??;
     ensure!(last.status.success(), "{}: {}", last.status, String::from_utf8_lossy(&last.stderr));
-    real.judge_cluster().await?;
+    real.verify_cluster().await?;
     ensure!(verify(&journal)?.damage.is_none(), "the journal is damaged");
-    told(&records(&journal)?, &journal, &kubeconfig).await
+    assert_kicked_once(&records(&journal)?, &journal, &kubeconfig).await
 }
 
 /// The history shows each kick once, however many workers there were.
-async fn told(records: &[Record], journal: &Path, kubeconfig: &Path) -> Result<()> {
+async fn assert_kicked_once(records: &[Record], journal: &Path, kubeconfig: &Path) -> Result<()> {
     let run = records.first().context("a run")?.run.to_string();
-    let said = command(journal, kubeconfig).args(["history", &run]).output().await?;
-    let said = String::from_utf8_lossy(&said.stdout).into_owned();
+    let output = command(journal, kubeconfig).args(["history", &run]).output().await?;
+    let output = String::from_utf8_lossy(&output.stdout).into_owned();
     let workers = records.iter().filter(|record| matches!(record.event, Event::RunResumed { .. })).count();
-    ensure!(said.contains("completed") && workers > 0, "{workers} went on: {said}");
+    ensure!(output.contains("completed") && workers > 0, "{workers} went on: {output}");
     for database in ["northbound", "southbound"] {
         let kick = |line: &&str| line.contains("done:") && line.contains(&format!("from the {database} database"));
-        ensure!(said.lines().filter(kick).count() == 1, "{database}: {said}");
+        ensure!(output.lines().filter(kick).count() == 1, "{database}: {output}");
     }
     Ok(())
 }

@@ -13,42 +13,43 @@ use futures::FutureExt as _;
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, CommandId, Event};
 use windlass_sim::Rng;
-use windlass_tests::real::{Case, Leaving, Real, try_all};
-use windlass_tests::{Ending, seeds};
+use windlass_tests::real::{Case, LeavingMember, RealOvnHarness, try_all};
+use windlass_tests::{RunOutcome, seeds};
 
 /// More workers than any run needs of which each gets a step further.
-const MOST_WORKERS: u64 = 400;
+const MAX_WORKERS: u64 = 400;
 
 /// More appends than a run makes by a worker that does not die are about fifty.
 const APPENDS: std::ops::Range<u64> = 1..50;
 
 /// The members that the promise names.
-const LEAVING: [Leaving; 4] = [Leaving::Follower, Leaving::NorthboundLeader, Leaving::LeaderOfBoth, Leaving::DeadLeader];
+const LEAVING: [LeavingMember; 4] =
+    [LeavingMember::Follower, LeavingMember::NorthboundLeader, LeavingMember::LeaderOfBoth, LeavingMember::DeadLeader];
 
 /// Drives a run by one worker after the other, each on the journal that it is given, until it is complete.
-async fn by_many(real: &Real, hook: Option<Arc<dyn AttemptHook>>, dying: impl Fn(u64) -> MemoryJournal) -> Result<u64> {
-    for worker in 0..MOST_WORKERS {
+async fn by_many(real: &RealOvnHarness, hook: Option<Arc<dyn AttemptHook>>, dying: impl Fn(u64) -> MemoryJournal) -> Result<u64> {
+    for worker in 0..MAX_WORKERS {
         match real.drive(dying(worker), hook.clone()).await? {
-            Ending::Completed => return Ok(worker + 1),
-            Ending::Stuck(_) => {}
-            other @ (Ending::Failed(_) | Ending::Parked(_) | Ending::AtGates(_)) => {
+            RunOutcome::Completed => return Ok(worker + 1),
+            RunOutcome::Stuck(_) => {}
+            other @ (RunOutcome::Failed(_) | RunOutcome::Parked(_) | RunOutcome::AtGates(_)) => {
                 bail!("{other:?}: {}", real.stage.last_failure())
             }
         }
     }
-    bail!("{MOST_WORKERS} workers did not come to the end: {:?}", real.stage.ending())
+    bail!("{MAX_WORKERS} workers did not come to the end: {:?}", real.stage.ending())
 }
 
 /// The steps that the history shows.
-fn steps(real: &Real) -> usize {
+fn steps(real: &RealOvnHarness) -> usize {
     real.stage.history().iter().filter(|record| matches!(record.event, Event::ActivityScheduled { .. })).count()
 }
 
 /// The worker dies after each append, with whatever followed from it done and not on record.
 ///
 /// A worker that takes up a run puts that on record first: one of two gets no further, the other one by one step.
-async fn after_every_append(leaving: Leaving) -> Result<()> {
-    let Some(real) = Real::start(leaving).await.context("the cluster")? else { return Ok(()) };
+async fn after_every_append(leaving: LeavingMember) -> Result<()> {
+    let Some(real) = RealOvnHarness::start(leaving).await.context("the cluster")? else { return Ok(()) };
     let dying = |worker: u64| {
         let journal = real.stage.journal.reopen();
         journal.fail_after(1 + worker % 2);
@@ -57,7 +58,7 @@ async fn after_every_append(leaving: Leaving) -> Result<()> {
     let workers = by_many(&real, None, dying).await?;
     let steps = steps(&real);
     ensure!(workers >= 2 * steps as u64, "{workers} workers for {steps} steps");
-    real.judge().await
+    real.verify().await
 }
 
 /// From each step's first attempt on the journal takes nothing any more, and the effect does not take place.
@@ -77,24 +78,24 @@ impl AttemptHook for DieBefore {
 }
 
 /// The worker dies between each intent and its effect.
-async fn before_every_effect(leaving: Leaving) -> Result<()> {
-    let Some(real) = Real::start(leaving).await.context("the cluster")? else { return Ok(()) };
+async fn before_every_effect(leaving: LeavingMember) -> Result<()> {
+    let Some(real) = RealOvnHarness::start(leaving).await.context("the cluster")? else { return Ok(()) };
     let hook = Arc::new(DieBefore { journal: real.stage.journal.clone(), met: Mutex::default() });
     let workers = by_many(&real, Some(hook), |_| real.stage.journal.reopen()).await?;
     let steps = steps(&real);
     ensure!(workers > steps as u64, "{workers} workers for {steps} steps");
-    real.judge().await
+    real.verify().await
 }
 
 const CASES: [Case; 8] = [
-    ("a follower, after every append", || after_every_append(Leaving::Follower).boxed_local()),
-    ("the leader of one, after every append", || after_every_append(Leaving::NorthboundLeader).boxed_local()),
-    ("the leader of both, after every append", || after_every_append(Leaving::LeaderOfBoth).boxed_local()),
-    ("a dead leader, after every append", || after_every_append(Leaving::DeadLeader).boxed_local()),
-    ("a follower, before every effect", || before_every_effect(Leaving::Follower).boxed_local()),
-    ("the leader of one, before every effect", || before_every_effect(Leaving::NorthboundLeader).boxed_local()),
-    ("the leader of both, before every effect", || before_every_effect(Leaving::LeaderOfBoth).boxed_local()),
-    ("a dead leader, before every effect", || before_every_effect(Leaving::DeadLeader).boxed_local()),
+    ("a follower, after every append", || after_every_append(LeavingMember::Follower).boxed_local()),
+    ("the leader of one, after every append", || after_every_append(LeavingMember::NorthboundLeader).boxed_local()),
+    ("the leader of both, after every append", || after_every_append(LeavingMember::LeaderOfBoth).boxed_local()),
+    ("a dead leader, after every append", || after_every_append(LeavingMember::DeadLeader).boxed_local()),
+    ("a follower, before every effect", || before_every_effect(LeavingMember::Follower).boxed_local()),
+    ("the leader of one, before every effect", || before_every_effect(LeavingMember::NorthboundLeader).boxed_local()),
+    ("the leader of both, before every effect", || before_every_effect(LeavingMember::LeaderOfBoth).boxed_local()),
+    ("a dead leader, before every effect", || before_every_effect(LeavingMember::DeadLeader).boxed_local()),
 ];
 
 #[test]
@@ -109,7 +110,7 @@ async fn a_worker_that_dies_once_kicks_once() -> Result<()> {
         let case = async {
             let mut rng = Rng::new(seed);
             let leaving = LEAVING[usize::try_from(rng.range(0..4))?];
-            let Some(real) = Real::start(leaving).await.context("the cluster")? else { return Ok(()) };
+            let Some(real) = RealOvnHarness::start(leaving).await.context("the cluster")? else { return Ok(()) };
             let append = rng.range(APPENDS);
             let dying = |worker: u64| {
                 let journal = real.stage.journal.reopen();
@@ -119,7 +120,7 @@ async fn a_worker_that_dies_once_kicks_once() -> Result<()> {
                 journal
             };
             by_many(&real, None, dying).await.with_context(|| format!("{leaving:?}, append {append}"))?;
-            real.judge().await
+            real.verify().await
         };
         case.await.with_context(|| format!("WINDLASS_SEED={seed}"))?;
     }

@@ -14,9 +14,9 @@ use futures::FutureExt as _;
 use windlass_engine::{AttemptHook, AttemptInfo, Before};
 use windlass_sim::kube_ovn::{KubeOvn, OvnDb};
 use windlass_sim::{Audit, SimClock};
-use windlass_tests::Ending;
+use windlass_tests::RunOutcome;
 use windlass_tests::raft::until;
-use windlass_tests::real::{Case, Leaving, Real, try_all};
+use windlass_tests::real::{Case, LeavingMember, RealOvnHarness, try_all};
 
 /// How long a kubelet leaves a killed server alone: no sooner is the member back.
 const DEAD_FOR: Duration = Duration::from_secs(6);
@@ -29,7 +29,7 @@ const UNHEARD_AFTER: Duration = Duration::from_millis(1_500);
 
 /// What happens to another member.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Blow {
+enum MemberFault {
     /// Its servers are killed; the kubelet starts them again.
     Kill,
     /// Its servers stand still.
@@ -49,13 +49,13 @@ const AFTER_THE_FIRST_KICK: Moment = Moment { step: "await-ovn-members", kicks: 
 const BEFORE_THE_POD_GOES: Moment = Moment { step: "remove-central-pod", kicks: 2 };
 const BEFORE_THE_PATCH: Moment = Moment { step: "set-central-members", kicks: 2 };
 
-const NOBODY_LEADS: &str = "the northbound database has had no leader";
+const NO_LEADER: &str = "the northbound database has had no leader";
 const SILENT: &str = "does not answer";
 
 /// Strikes a member at a moment.
-struct Strike {
+struct InjectFault {
     moment: Moment,
-    blow: Blow,
+    blow: MemberFault,
     node: &'static str,
     kube_ovn: KubeOvn,
     clock: SimClock,
@@ -63,13 +63,13 @@ struct Strike {
     at: Mutex<Option<DateTime<Utc>>>,
 }
 
-impl AttemptHook for Strike {
+impl AttemptHook for InjectFault {
     fn before(&self, info: &AttemptInfo) -> Before {
         let now = info.activity == self.moment.step && self.kube_ovn.accepted_kicks().len() == self.moment.kicks;
         if now && !self.struck.swap(true, Ordering::Relaxed) {
             *self.at.lock().unwrap_or_else(PoisonError::into_inner) = Some(self.clock.now());
             self.set(true);
-            if self.blow == Blow::CutOff {
+            if self.blow == MemberFault::CutOff {
                 // Whoever was heard within an election timer counts as alive: nobody can know otherwise.
                 std::thread::sleep(UNHEARD_AFTER);
             }
@@ -78,13 +78,13 @@ impl AttemptHook for Strike {
     }
 }
 
-impl Strike {
+impl InjectFault {
     fn set(&self, on: bool) {
         match self.blow {
-            Blow::Hang => self.kube_ovn.suspend(self.node, on),
-            Blow::Kill if !on => {}
-            Blow::Kill => OvnDb::BOTH.iter().for_each(|database| self.kube_ovn.crash(self.node, *database)),
-            Blow::CutOff => OvnDb::BOTH.iter().for_each(|database| self.cut(*database, on)),
+            MemberFault::Hang => self.kube_ovn.suspend(self.node, on),
+            MemberFault::Kill if !on => {}
+            MemberFault::Kill => OvnDb::BOTH.iter().for_each(|database| self.kube_ovn.crash(self.node, *database)),
+            MemberFault::CutOff => OvnDb::BOTH.iter().for_each(|database| self.cut(*database, on)),
         }
     }
 
@@ -93,14 +93,14 @@ impl Strike {
         // Another test takes the place of the one before it; this one makes elections come a little later.
         let test = if on { "stop-raft-rpc" } else { "delay-election" };
         let words = ["ovn-appctl", "-t", database.control(), "cluster/failure-test", test];
-        let told = std::thread::scope(|scope| {
+        let reported = std::thread::scope(|scope| {
             let run = || {
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
                 runtime.expect("a runtime can be built").block_on(self.kube_ovn.exec(self.node, &words))
             };
             scope.spawn(run).join().expect("it does not panic")
         });
-        assert!(told.is_some_and(|told| told.code == 0), "a server can be cut off");
+        assert!(reported.is_some_and(|reported| reported.code == 0), "a server can be cut off");
     }
 
     fn at(&self) -> Option<DateTime<Utc>> {
@@ -120,32 +120,34 @@ fn acts(audit: &Audit, kube_ovn: &KubeOvn, from: DateTime<Utc>, until: DateTime<
 
 /// A member that does not lead is exchanged; another one is struck, and while it is away the run says what it waits for and how that
 /// member is.
-async fn struck(moment: Moment, blow: Blow, node: &'static str, words: (&str, &str)) -> Result<()> {
-    let Some(real) = Real::start_with(Leaving::Follower, DEAD_FOR).await.context("the cluster")? else { return Ok(()) };
+async fn exchange_with_fault(moment: Moment, blow: MemberFault, node: &'static str, words: (&str, &str)) -> Result<()> {
+    let Some(real) = RealOvnHarness::start_with(LeavingMember::Follower, DEAD_FOR).await.context("the cluster")? else {
+        return Ok(());
+    };
     let (kube_ovn, clock) = (real.kube_ovn().clone(), real.stage.sim.clock().clone());
     let (struck, at) = (AtomicBool::new(false), Mutex::default());
-    let strike = Arc::new(Strike { moment, blow, node, kube_ovn, clock, struck, at });
+    let strike = Arc::new(InjectFault { moment, blow, node, kube_ovn, clock, struck, at });
     let watched = watch(&real, &strike, words);
     let (driven, watched) = tokio::join!(real.drive(real.stage.journal.reopen(), Some(strike.clone())), watched);
     watched?;
-    ensure!(driven? == Ending::Completed, "{:?}: {}", real.stage.ending(), real.stage.last_failure());
-    real.judge().await
+    ensure!(driven? == RunOutcome::Completed, "{:?}: {}", real.stage.ending(), real.stage.last_failure());
+    real.verify().await
 }
 
-async fn watch(real: &Real, strike: &Strike, words: (&str, &str)) -> Result<()> {
+async fn watch(real: &RealOvnHarness, strike: &InjectFault, words: (&str, &str)) -> Result<()> {
     let clock = real.stage.sim.clock();
-    let begun = until("the blow", async || strike.at().context("nothing happened")).await?;
+    let started = until("the blow", async || strike.at().context("nothing happened")).await?;
     let address = real.address_of(strike.node)?;
     until("the run to say what it waits for", async || {
-        let said = real.stage.progress().await;
-        let of_member = |said: &String| said.split("; ").any(|part| part.contains(&address) && part.contains(words.1));
-        let fits = |said: &String| said.contains(words.0) && of_member(said);
-        ensure!(said.iter().any(fits), "of {address} it says {said:?}");
+        let output = real.stage.progress().await;
+        let of_member = |output: &String| output.split("; ").any(|part| part.contains(&address) && part.contains(words.1));
+        let fits = |output: &String| output.contains(words.0) && of_member(output);
+        ensure!(output.iter().any(fits), "of {address} it says {output:?}");
         Ok(())
     })
     .await?;
-    let back = if strike.blow == Blow::Kill {
-        begun + TimeDelta::from_std(DEAD_FOR.mul_f64(clock.speed()))?
+    let back = if strike.blow == MemberFault::Kill {
+        started + TimeDelta::from_std(DEAD_FOR.mul_f64(clock.speed()))?
     } else {
         tokio::time::sleep(HELD_FOR).await;
         let back = clock.now();
@@ -153,28 +155,29 @@ async fn watch(real: &Real, strike: &Strike, words: (&str, &str)) -> Result<()> 
         back
     };
     clock.sleep_until(back).await;
-    let acts = acts(real.stage.sim.audit(), real.kube_ovn(), begun, back);
+    let acts = acts(real.stage.sim.audit(), real.kube_ovn(), started, back);
     ensure!(acts.is_empty(), "while a voter was away: {acts:?}");
     Ok(())
 }
 
 const CASES: [Case; 5] = [
     ("a follower is killed after the first kick", || {
-        struck(AFTER_THE_FIRST_KICK, Blow::Kill, "control-plane-1", (NOBODY_LEADS, SILENT)).boxed_local()
+        exchange_with_fault(AFTER_THE_FIRST_KICK, MemberFault::Kill, "control-plane-1", (NO_LEADER, SILENT)).boxed_local()
     }),
     ("the leader is killed before the pod goes", || {
         let words = ("it is not safe to delete the pod", SILENT);
-        struck(BEFORE_THE_POD_GOES, Blow::Kill, "control-plane-0", words).boxed_local()
+        exchange_with_fault(BEFORE_THE_POD_GOES, MemberFault::Kill, "control-plane-0", words).boxed_local()
     }),
     ("the leader is killed before the patch", || {
         let words = ("it is not safe to restart the members", SILENT);
-        struck(BEFORE_THE_PATCH, Blow::Kill, "control-plane-0", words).boxed_local()
+        exchange_with_fault(BEFORE_THE_PATCH, MemberFault::Kill, "control-plane-0", words).boxed_local()
     }),
     ("a follower hangs after the first kick", || {
-        struck(AFTER_THE_FIRST_KICK, Blow::Hang, "control-plane-1", (NOBODY_LEADS, SILENT)).boxed_local()
+        exchange_with_fault(AFTER_THE_FIRST_KICK, MemberFault::Hang, "control-plane-1", (NO_LEADER, SILENT)).boxed_local()
     }),
     ("a follower is cut off after the first kick", || {
-        struck(AFTER_THE_FIRST_KICK, Blow::CutOff, "control-plane-1", (NOBODY_LEADS, "has lost its connection")).boxed_local()
+        exchange_with_fault(AFTER_THE_FIRST_KICK, MemberFault::CutOff, "control-plane-1", (NO_LEADER, "has lost its connection"))
+            .boxed_local()
     }),
 ];
 

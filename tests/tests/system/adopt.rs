@@ -21,31 +21,31 @@ use windlass_tests::{seeds, serve, windlass};
 const SPEED: f64 = 3_000.0;
 
 /// A worker that is not killed takes a few seconds; one that takes this long hangs.
-const LONGEST: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Where the mirror is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Mirror {
+enum ReplicaLocation {
     Share,
     Cluster,
 }
 
 /// Two laptops, a mirror that both can see, and the cluster.
-struct Scene {
+struct Harness {
     dir: tempfile::TempDir,
-    mirror: Mirror,
+    mirror: ReplicaLocation,
     sim: Sim,
     before: ClusterBaseline,
     seed: u64,
     _server: windlass_sim::serve::SimServer,
 }
 
-impl Scene {
-    async fn new(seed: u64, mirror: Mirror) -> Self {
+impl Harness {
+    async fn new(seed: u64, mirror: ReplicaLocation) -> Self {
         Self::at_speed(seed, SPEED, mirror).await
     }
 
-    async fn at_speed(seed: u64, times: f64, mirror: Mirror) -> Self {
+    async fn at_speed(seed: u64, times: f64, mirror: ReplicaLocation) -> Self {
         // Building it may take minutes, more beside another build: not in the cluster's time, nor on a thread that keeps it.
         tokio::task::spawn_blocking(windlass).await.expect("the command is built");
         let dir = tempfile::tempdir().expect("a temporary folder");
@@ -65,16 +65,16 @@ impl Scene {
     /// What --mirror and --from are told.
     fn mirror(&self) -> String {
         match self.mirror {
-            Mirror::Share => self.path("share").display().to_string(),
-            Mirror::Cluster => "cluster".to_owned(),
+            ReplicaLocation::Share => self.path("share").display().to_string(),
+            ReplicaLocation::Cluster => "cluster".to_owned(),
         }
     }
 
     /// What could be adopted now.
     async fn adoptable(&self) -> Vec<Adoptable> {
         let copies = match self.mirror {
-            Mirror::Share => read_directory(&self.path("share")),
-            Mirror::Cluster => {
+            ReplicaLocation::Share => read_directory(&self.path("share")),
+            ReplicaLocation::Cluster => {
                 let connection = Connection { kubeconfig: Some(self.path("sim/kubeconfig")), context: None };
                 let cluster = Cluster::connect_with(&connection, Settings::default()).await.expect("the cluster is there");
                 read_cluster(&cluster).await
@@ -91,7 +91,7 @@ impl Scene {
     }
 
     async fn run(&self, laptop: &str, args: &[&str]) -> Output {
-        let output = tokio::time::timeout(LONGEST, self.command(laptop, args).output()).await;
+        let output = tokio::time::timeout(TIMEOUT, self.command(laptop, args).output()).await;
         output.unwrap_or_else(|_| panic!("seed {}: {args:?} hangs", self.seed)).expect("the command runs")
     }
 
@@ -105,8 +105,8 @@ impl Scene {
             // What it was told about the mirror at the start is remembered.
             let args = if first { start.as_slice() } else { &["resume", "--yes"] };
             let mut worker = self.command("a", args).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
-            let patience = Duration::from_millis(100 * round + rng.range(0..400));
-            if tokio::time::timeout(patience, worker.wait()).await.is_err() {
+            let timeout = Duration::from_millis(100 * round + rng.range(0..400));
+            if tokio::time::timeout(timeout, worker.wait()).await.is_err() {
                 worker.kill().await.expect("a running child can be killed");
             }
             let run = self.adoptable().await.into_iter().next().filter(|_| !self.writes().is_empty());
@@ -129,7 +129,7 @@ impl Scene {
     }
 
     /// What must hold at the end: all is done, and no step twice.
-    fn judge(&self, mirrored: &Adoptable) {
+    fn verify(&self, mirrored: &Adoptable) {
         let seed = self.seed;
         let audit = self.sim.audit().records();
         let hops = requested_targets(&audit);
@@ -152,44 +152,52 @@ fn records(journal: &Path) -> Vec<Record> {
     reader.records().map(|record| record.expect("the journal is whole")).collect()
 }
 
-fn said(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     format!("{}{}{}", output.status, String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn from_a_required_mirror_another_laptop_goes_on_at_once_and_no_step_is_done_twice() {
-    for (seed, mirror) in seeds(1).flat_map(|seed| [(seed, Mirror::Share), (seed, Mirror::Cluster)]) {
-        let scene = Scene::new(seed, mirror).await;
-        let run = scene.first_laptop(&["--mirror-required"]).await;
+    for (seed, mirror) in seeds(1).flat_map(|seed| [(seed, ReplicaLocation::Share), (seed, ReplicaLocation::Cluster)]) {
+        let harness = Harness::new(seed, mirror).await;
+        let run = harness.first_laptop(&["--mirror-required"]).await;
         assert!(run.required, "seed {seed}");
-        let status = scene.run("a", &["status", &run.run.to_string()]).await;
-        assert!(said(&status).contains(&format!("{}, required: ", scene.mirror())), "seed {seed}: {}", said(&status));
-        let adopted = scene.run("b", &["adopt", "--from", &scene.mirror(), "--reason", "laptop a is lost"]).await;
-        assert!(adopted.status.success(), "seed {seed}: {}", said(&adopted));
-        assert!(said(&adopted).contains("the mirror was required: it has every change"), "seed {seed}: {}", said(&adopted));
-        scene.judge(&run);
+        let status = harness.run("a", &["status", &run.run.to_string()]).await;
+        assert!(
+            output_text(&status).contains(&format!("{}, required: ", harness.mirror())),
+            "seed {seed}: {}",
+            output_text(&status)
+        );
+        let adopted = harness.run("b", &["adopt", "--from", &harness.mirror(), "--reason", "laptop a is lost"]).await;
+        assert!(adopted.status.success(), "seed {seed}: {}", output_text(&adopted));
+        assert!(
+            output_text(&adopted).contains("the mirror was required: it has every change"),
+            "seed {seed}: {}",
+            output_text(&adopted)
+        );
+        harness.verify(&run);
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn from_any_other_mirror_a_person_looks_first() {
-    for (seed, mirror) in seeds(1).flat_map(|seed| [(seed, Mirror::Share), (seed, Mirror::Cluster)]) {
-        let scene = Scene::new(seed, mirror).await;
-        let run = scene.first_laptop(&[]).await;
+    for (seed, mirror) in seeds(1).flat_map(|seed| [(seed, ReplicaLocation::Share), (seed, ReplicaLocation::Cluster)]) {
+        let harness = Harness::new(seed, mirror).await;
+        let run = harness.first_laptop(&[]).await;
         assert!(!run.required, "seed {seed}");
-        let before = scene.writes();
+        let before = harness.writes();
         let id = run.run.to_string();
         for _ in 0..2 {
-            let adopted = scene.run("b", &["adopt", "--from", &scene.mirror(), &id]).await;
-            assert_eq!(adopted.status.code(), Some(3), "seed {seed}: {}", said(&adopted));
-            assert!(said(&adopted).contains("windlass unpause"), "seed {seed}: {}", said(&adopted));
+            let adopted = harness.run("b", &["adopt", "--from", &harness.mirror(), &id]).await;
+            assert_eq!(adopted.status.code(), Some(3), "seed {seed}: {}", output_text(&adopted));
+            assert!(output_text(&adopted).contains("windlass unpause"), "seed {seed}: {}", output_text(&adopted));
         }
-        assert_eq!(scene.writes(), before, "seed {seed}: nothing is changed before a person has looked");
-        let unpaused = scene.run("b", &["unpause", &id, "--reason", "looked"]).await;
-        assert!(unpaused.status.success(), "seed {seed}: {}", said(&unpaused));
-        let resumed = scene.run("b", &["resume", &id, "--yes"]).await;
-        assert!(resumed.status.success(), "seed {seed}: {}", said(&resumed));
-        scene.judge(&run);
+        assert_eq!(harness.writes(), before, "seed {seed}: nothing is changed before a person has looked");
+        let unpaused = harness.run("b", &["unpause", &id, "--reason", "looked"]).await;
+        assert!(unpaused.status.success(), "seed {seed}: {}", output_text(&unpaused));
+        let resumed = harness.run("b", &["resume", &id, "--yes"]).await;
+        assert!(resumed.status.success(), "seed {seed}: {}", output_text(&resumed));
+        harness.verify(&run);
     }
 }
 
@@ -197,29 +205,33 @@ async fn from_any_other_mirror_a_person_looks_first() {
 /// the mark of the adoption before not looked at.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_mirror_vouches_for_nothing_that_another_laptop_did_since() {
-    let scene = Scene::new(1, Mirror::Cluster).await;
-    let run = scene.first_laptop(&["--mirror-required"]).await;
-    let adopted = scene.run("b", &["adopt", "--from", "cluster", "--no-drive"]).await;
-    assert!(adopted.status.success(), "{}", said(&adopted));
-    let before = scene.writes();
-    let mark = format!("has since been adopted into journal {}", journal(&scene.path("b")));
+    let harness = Harness::new(1, ReplicaLocation::Cluster).await;
+    let run = harness.first_laptop(&["--mirror-required"]).await;
+    let adopted = harness.run("b", &["adopt", "--from", "cluster", "--no-drive"]).await;
+    assert!(adopted.status.success(), "{}", output_text(&adopted));
+    let before = harness.writes();
+    let mark = format!("has since been adopted into journal {}", journal(&harness.path("b")));
     for _ in 0..2 {
-        let adopted = scene.run("c", &["adopt", "--from", "cluster"]).await;
-        assert_eq!(adopted.status.code(), Some(3), "{}", said(&adopted));
-        assert!(said(&adopted).contains(&mark) && said(&adopted).contains("windlass unpause"), "{}", said(&adopted));
+        let adopted = harness.run("c", &["adopt", "--from", "cluster"]).await;
+        assert_eq!(adopted.status.code(), Some(3), "{}", output_text(&adopted));
+        assert!(
+            output_text(&adopted).contains(&mark) && output_text(&adopted).contains("windlass unpause"),
+            "{}",
+            output_text(&adopted)
+        );
     }
     // From here on its own mirror says what it did.
-    let again = scene.run("c", &["adopt", "--from", "cluster", "--mirror", "cluster", "--mirror-required"]).await;
-    assert!(said(&again).contains("was already adopted into this journal"), "{}", said(&again));
-    let adopted = scene.run("d", &["adopt", "--from", "cluster"]).await;
-    assert_eq!(adopted.status.code(), Some(3), "it is still paused: {}", said(&adopted));
-    assert!(!said(&adopted).contains("has since been adopted"), "{}", said(&adopted));
-    assert_eq!(scene.writes(), before);
-    let events: Vec<Event> = records(&scene.path("d")).into_iter().skip(run.records.len()).map(|record| record.event).collect();
+    let again = harness.run("c", &["adopt", "--from", "cluster", "--mirror", "cluster", "--mirror-required"]).await;
+    assert!(output_text(&again).contains("was already adopted into this journal"), "{}", output_text(&again));
+    let adopted = harness.run("d", &["adopt", "--from", "cluster"]).await;
+    assert_eq!(adopted.status.code(), Some(3), "it is still paused: {}", output_text(&adopted));
+    assert!(!output_text(&adopted).contains("has since been adopted"), "{}", output_text(&adopted));
+    assert_eq!(harness.writes(), before);
+    let events: Vec<Event> = records(&harness.path("d")).into_iter().skip(run.records.len()).map(|record| record.event).collect();
     let [Event::RunAdopted { .. }, Event::RunPaused { .. }, Event::RunAdopted { from, .. }] = events.as_slice() else {
         panic!("{events:?}")
     };
-    assert!(from.ends_with(&journal(&scene.path("c"))), "{from}");
+    assert!(from.ends_with(&journal(&harness.path("c"))), "{from}");
 }
 
 fn journal(dir: &Path) -> String {
@@ -240,41 +252,41 @@ fn damage(journal: &Path) {
 /// Seen to fail with a mirror that is ahead taken for one that lacks nothing: the run went on beside it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_repaired_journal_is_behind_its_mirror_and_is_told_to_adopt() {
-    for mirror in [Mirror::Share, Mirror::Cluster] {
-        let scene = Scene::new(1, mirror).await;
-        let run = scene.first_laptop(&["--mirror-required"]).await;
-        let (id, done) = (run.run.to_string(), scene.writes());
-        damage(&scene.path("a"));
-        let repaired = scene.run("a", &["repair", "--yes"]).await;
-        assert!(repaired.status.success(), "{}", said(&repaired));
-        let unpaused = scene.run("a", &["unpause", &id, "--reason", "looked"]).await;
-        assert!(unpaused.status.success(), "{}", said(&unpaused));
+    for mirror in [ReplicaLocation::Share, ReplicaLocation::Cluster] {
+        let harness = Harness::new(1, mirror).await;
+        let run = harness.first_laptop(&["--mirror-required"]).await;
+        let (id, done) = (run.run.to_string(), harness.writes());
+        damage(&harness.path("a"));
+        let repaired = harness.run("a", &["repair", "--yes"]).await;
+        assert!(repaired.status.success(), "{}", output_text(&repaired));
+        let unpaused = harness.run("a", &["unpause", &id, "--reason", "looked"]).await;
+        assert!(unpaused.status.success(), "{}", output_text(&unpaused));
         let told_to_adopt = |refused: &Output| {
-            assert_eq!(refused.status.code(), Some(1), "{}", said(refused));
-            let next = format!("take over its runs with `windlass adopt --from {}`", scene.mirror());
-            assert!(said(refused).contains(&next), "{}", said(refused));
+            assert_eq!(refused.status.code(), Some(1), "{}", output_text(refused));
+            let next = format!("take over its runs with `windlass adopt --from {}`", harness.mirror());
+            assert!(output_text(refused).contains(&next), "{}", output_text(refused));
         };
         for args in [&["resume", &id, "--yes"][..], &["resume", "--yes"]] {
-            told_to_adopt(&scene.run("a", args).await);
+            told_to_adopt(&harness.run("a", args).await);
         }
-        if mirror == Mirror::Share {
+        if mirror == ReplicaLocation::Share {
             // A cluster in the middle of an update refuses a second one by itself, so here another one begins.
-            let other = Scene::new(2, mirror).await;
-            let a = scene.path("a").display().to_string();
+            let other = Harness::new(2, mirror).await;
+            let a = harness.path("a").display().to_string();
             told_to_adopt(&other.run(&a, &["start", "eus-update", "--to", "4.18", "--yes"]).await);
             assert!(other.writes().is_empty(), "{:?}", other.writes());
         }
-        assert_eq!(scene.writes(), done, "nothing is changed beside the mirror");
-        let runs: BTreeSet<_> = records(&scene.path("a")).iter().map(|record| record.run).collect();
+        assert_eq!(harness.writes(), done, "nothing is changed beside the mirror");
+        let runs: BTreeSet<_> = records(&harness.path("a")).iter().map(|record| record.run).collect();
         assert_eq!(runs, BTreeSet::from([run.run]), "a start that is refused leaves no run behind");
-        assert_eq!(scene.adoptable().await, std::slice::from_ref(&run), "the mirror is as it was");
+        assert_eq!(harness.adoptable().await, std::slice::from_ref(&run), "the mirror is as it was");
         // What the repair recorded stands where the mirror has something else.
-        let again = scene.run("a", &["adopt", "--from", &scene.mirror()]).await;
-        assert_eq!(again.status.code(), Some(1), "{}", said(&again));
-        assert!(said(&again).contains("to adopt into an empty one, use --journal DIR"), "{}", said(&again));
-        let adopted = scene.run("b", &["adopt", "--from", &scene.mirror(), "--reason", "laptop a was repaired"]).await;
-        assert!(adopted.status.success(), "{}", said(&adopted));
-        scene.judge(&run);
+        let again = harness.run("a", &["adopt", "--from", &harness.mirror()]).await;
+        assert_eq!(again.status.code(), Some(1), "{}", output_text(&again));
+        assert!(output_text(&again).contains("to adopt into an empty one, use --journal DIR"), "{}", output_text(&again));
+        let adopted = harness.run("b", &["adopt", "--from", &harness.mirror(), "--reason", "laptop a was repaired"]).await;
+        assert!(adopted.status.success(), "{}", output_text(&adopted));
+        harness.verify(&run);
     }
 }
 
@@ -284,39 +296,39 @@ async fn a_repaired_journal_is_behind_its_mirror_and_is_told_to_adopt() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_laptops_that_live_never_drive_one_run() {
     // Slow enough that the first laptop is not done before it is ousted.
-    let scene = Scene::at_speed(1, 600.0, Mirror::Share).await;
-    let share = scene.mirror();
+    let harness = Harness::at_speed(1, 600.0, ReplicaLocation::Share).await;
+    let share = harness.mirror();
     let start = ["start", "eus-update", "--to", "4.18", "--yes", "--mirror", &share, "--mirror-required"];
-    let mut first = scene.command("a", &start).spawn().expect("it starts");
-    let begun = async {
-        while scene.writes().is_empty() {
+    let mut first = harness.command("a", &start).spawn().expect("it starts");
+    let started = async {
+        while harness.writes().is_empty() {
             let ended = first.try_wait().expect("a child can be asked");
             assert!(ended.is_none(), "the first laptop ended before it changed anything: {ended:?}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(LONGEST, begun).await.expect("the first laptop begins");
-    let refused = scene.run("b", &["adopt", "--from", &share]).await;
-    assert_eq!(refused.status.code(), Some(5), "{}", said(&refused));
-    assert!(said(&refused).contains("is driven by"), "{}", said(&refused));
+    tokio::time::timeout(TIMEOUT, started).await.expect("the first laptop begins");
+    let refused = harness.run("b", &["adopt", "--from", &share]).await;
+    assert_eq!(refused.status.code(), Some(5), "{}", output_text(&refused));
+    assert!(output_text(&refused).contains("is driven by"), "{}", output_text(&refused));
     let by_force = ["adopt", "--from", &share, "--force", "--reason", "laptop a must not go on"];
-    let ends = tokio::time::timeout(LONGEST, first.wait_with_output());
-    let (ousted, adopted) = tokio::join!(ends, scene.run("b", &by_force));
+    let ends = tokio::time::timeout(TIMEOUT, first.wait_with_output());
+    let (ousted, adopted) = tokio::join!(ends, harness.run("b", &by_force));
     let ousted = ousted.expect("it stops by itself").expect("it ends");
-    assert_eq!(ousted.status.code(), Some(5), "{}", said(&ousted));
-    assert!(said(&ousted).contains("this worker has stopped"), "{}", said(&ousted));
-    assert!(adopted.status.success(), "{}", said(&adopted));
-    let done = scene.writes();
+    assert_eq!(ousted.status.code(), Some(5), "{}", output_text(&ousted));
+    assert!(output_text(&ousted).contains("this worker has stopped"), "{}", output_text(&ousted));
+    assert!(adopted.status.success(), "{}", output_text(&adopted));
+    let done = harness.writes();
     for (args, code) in [(&["resume", "latest", "--yes"][..], 5), (&["resume", "--yes"], 0)] {
-        let back = scene.run("a", args).await;
-        assert_eq!(back.status.code(), Some(code), "{}", said(&back));
-        assert!(said(&back).contains("was adopted by"), "{}", said(&back));
+        let back = harness.run("a", args).await;
+        assert_eq!(back.status.code(), Some(code), "{}", output_text(&back));
+        assert!(output_text(&back).contains("was adopted by"), "{}", output_text(&back));
     }
-    assert_eq!(scene.writes(), done, "the first laptop came back and changed nothing");
-    let asked = scene.sim.audit().records();
+    assert_eq!(harness.writes(), done, "the first laptop came back and changed nothing");
+    let asked = harness.sim.audit().records();
     assert_eq!(requested_targets(&asked).len(), 2, "each hop is asked for once");
     let hops = requested_targets(&asked);
     let hops: Vec<&str> = hops.iter().map(String::as_str).collect();
-    let violations = [scene.before.check_update(&scene.sim, &hops), scene.before.check_reverted(&scene.sim)].concat();
+    let violations = [harness.before.check_update(&harness.sim, &hops), harness.before.check_reverted(&harness.sim)].concat();
     assert!(violations.is_empty(), "{violations:?}");
 }

@@ -13,8 +13,8 @@ use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{NAMESPACES, NETWORKS_CONFIG, NETWORKS_OPERATOR, NODES, PODS};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{
-    Around, Ending, Proof, Stage, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply,
-    on_paused_time,
+    Hooks, Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect, fail_every_activity,
+    lose_every_reply, on_paused_time,
 };
 
 /// Where the hand stopped.
@@ -37,24 +37,25 @@ enum Stop {
 const NAMESPACE: &str = "openshift-machine-config-operator";
 const DAEMON: &str = "machine-config-daemon";
 
-async fn pass(stage: &Stage, minutes: u64) {
-    stage.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
+async fn advance_minutes(simulated: &TestCluster, minutes: u64) {
+    simulated.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
 }
 
-fn set(stage: &Stage, operator: bool, field: &[&str], value: &Value) {
+fn set(simulated: &TestCluster, operator: bool, field: &[&str], value: &Value) {
     let resource = if operator { &NETWORKS_OPERATOR } else { &NETWORKS_CONFIG };
     let edit = |object: &mut Value| {
         let place = field.iter().fold(object, |object, key| &mut object[key]);
         *place = value.clone();
     };
-    stage.sim.store().modify(resource, None, "cluster", edit).expect("it is there");
+    simulated.sim.store().modify(resource, None, "cluster", edit).expect("it is there");
 }
 
 /// `oc rsh` into the daemon's pod, and `shutdown -r +1` on the host.
-async fn shut_down(stage: &Stage, node: &str) {
-    let client = kube::Client::new(stage.sim.service(), "default");
-    let cluster = Cluster::from_client(client, Settings::simulated(stage.clock().clone())).await.expect("the cluster answers");
-    let pods = stage.sim.store().list(&PODS);
+async fn shut_down(simulated: &TestCluster, node: &str) {
+    let client = kube::Client::new(simulated.sim.service(), "default");
+    let cluster =
+        Cluster::from_client(client, Settings::simulated(simulated.clock().clone())).await.expect("the cluster answers");
+    let pods = simulated.sim.store().list(&PODS);
     let daemon = |pod: &&std::sync::Arc<Value>| {
         pod["spec"]["nodeName"] == node && pod["metadata"]["namespace"] == NAMESPACE && pod["metadata"]["labels"]["app"] == DAEMON
     };
@@ -71,28 +72,28 @@ async fn shut_down(stage: &Stage, node: &str) {
         most_bytes: 1 << 16,
     };
     // As the vendor's script: a connection that breaks is tried again.
-    let mut told = false;
+    let mut reported = false;
     for _ in 0..3 {
-        told = told || cluster.exec(&exec).await.is_ok_and(|ended| ended.code == 0);
+        reported = reported || cluster.exec(&exec).await.is_ok_and(|ended| ended.code == 0);
     }
-    assert!(told, "{node} can't be told");
+    assert!(reported, "{node} can't be told");
 }
 
 /// Makes the vendor's steps by hand, as far as somebody came.
-async fn by_hand(stage: &Stage, stop: Stop) {
-    set(stage, true, &["spec", "migration"], &json!({"networkType": "OVNKubernetes"}));
+async fn by_hand(simulated: &TestCluster, stop: Stop) {
+    set(simulated, true, &["spec", "migration"], &json!({"networkType": "OVNKubernetes"}));
     if stop == Stop::Rolling {
-        pass(stage, 12).await;
-        let counts = stage.sim.reboot_counts();
+        advance_minutes(simulated, 12).await;
+        let counts = simulated.sim.reboot_counts();
         assert!(counts.values().any(|times| *times == 1) && counts.values().any(|times| *times == 0), "{counts:?}");
     }
     if stop <= Stop::Rolling {
         return;
     }
-    pass(stage, 12 * 60).await;
+    advance_minutes(simulated, 12 * 60).await;
     if stop >= Stop::Switched {
-        set(stage, false, &["spec", "networkType"], &json!("OVNKubernetes"));
-        pass(stage, 3).await;
+        set(simulated, false, &["spec", "networkType"], &json!("OVNKubernetes"));
+        advance_minutes(simulated, 3).await;
     }
     let rebooted: &[&str] = match stop {
         Stop::RebootedInPart => &["worker-0", "master-1"],
@@ -102,19 +103,19 @@ async fn by_hand(stage: &Stage, stop: Stop) {
         Stop::Asked | Stop::Rolling | Stop::Prepared | Stop::Switched => &[],
     };
     for node in rebooted {
-        shut_down(stage, node).await;
+        shut_down(simulated, node).await;
     }
-    pass(stage, if rebooted.is_empty() { 0 } else { 60 }).await;
+    advance_minutes(simulated, if rebooted.is_empty() { 0 } else { 60 }).await;
     if stop >= Stop::Ended {
-        set(stage, true, &["spec", "migration"], &Value::Null);
+        set(simulated, true, &["spec", "migration"], &Value::Null);
     }
     if stop >= Stop::SettingsGone {
-        set(stage, true, &["spec", "defaultNetwork", "openshiftSDNConfig"], &Value::Null);
+        set(simulated, true, &["spec", "defaultNetwork", "openshiftSDNConfig"], &Value::Null);
     }
     if stop >= Stop::Done {
-        stage.sim.store().delete(&NAMESPACES, None, "openshift-sdn", &Preconditions::default()).expect("it is there");
+        simulated.sim.store().delete(&NAMESPACES, None, "openshift-sdn", &Preconditions::default()).expect("it is there");
     }
-    pass(stage, 3).await;
+    advance_minutes(simulated, 3).await;
 }
 
 fn shape() -> ClusterShape {
@@ -123,8 +124,8 @@ fn shape() -> ClusterShape {
     shape.with_nodes("3+2").expect("a shape")
 }
 
-fn stage() -> Stage {
-    Stage::new("sdn-to-ovn", shape(), Scenario::default())
+fn test_cluster() -> TestCluster {
+    TestCluster::new("sdn-to-ovn", shape(), Scenario::default())
 }
 
 fn input() -> Value {
@@ -132,8 +133,8 @@ fn input() -> Value {
 }
 
 /// What a run wrote, by what it is for.
-fn writes(stage: &Stage) -> Vec<&'static str> {
-    let effects = stage.effects();
+fn writes(simulated: &TestCluster) -> Vec<&'static str> {
+    let effects = simulated.effects();
     let known = |effect: &String| match effect {
         effect if effect.contains("/exec?") => None,
         effect if effect.contains("config.openshift.io/v1/networks") => Some("switch"),
@@ -148,21 +149,21 @@ fn writes(stage: &Stage) -> Vec<&'static str> {
 }
 
 /// Which nodes the run told to reboot.
-fn told(stage: &Stage) -> usize {
-    stage.effects().iter().filter(|effect| effect.contains("systemd-run")).count()
+fn rebooted_nodes(simulated: &TestCluster) -> usize {
+    simulated.effects().iter().filter(|effect| effect.contains("systemd-run")).count()
 }
 
-fn migrated(stage: &Stage) {
-    for (node, times) in stage.sim.reboot_counts() {
+fn assert_migrated(simulated: &TestCluster) {
+    for (node, times) in simulated.sim.reboot_counts() {
         assert_eq!(times, 2, "{node} rebooted {times} times");
     }
-    let store = stage.sim.store();
+    let store = simulated.sim.store();
     let config = store.get(&NETWORKS_CONFIG, None, "cluster").expect("it is there");
     assert!(config["status"]["networkType"] == "OVNKubernetes" && config["status"]["migration"].is_null(), "{config}");
     let operator = store.get(&NETWORKS_OPERATOR, None, "cluster").expect("it is there");
     assert!(operator["spec"]["migration"].is_null() && operator["spec"]["defaultNetwork"]["openshiftSDNConfig"].is_null());
     assert!(store.get(&NAMESPACES, None, "openshift-sdn").is_none());
-    assert!(stage.state().is_some_and(|state| state.held.is_empty()), "nothing is owed");
+    assert!(simulated.state().is_some_and(|state| state.held.is_empty()), "nothing is owed");
 }
 
 /// Seen to fail with nodes told to reboot that have.
@@ -171,14 +172,14 @@ fn the_run_goes_on_from_each_point_at_which_the_hand_stopped() {
     let all = ["switch", "end", "settings", "namespace"];
     let check = |stop: Stop, expected: &[&str], left: usize| {
         on_paused_time(async {
-            let stage = stage();
-            by_hand(&stage, stop).await;
-            let before = told(&stage);
+            let simulated = test_cluster();
+            by_hand(&simulated, stop).await;
+            let before = rebooted_nodes(&simulated);
             let approvals = ["adopt", "etcd-backup", "switch-network"].map(str::to_owned);
-            stage.start(&input(), &approvals, None, None).await.expect("the stage works");
-            assert_eq!(stage.ending(), Ending::Completed, "{stop:?}: {}", stage.last_failure());
-            assert_eq!((writes(&stage).as_slice(), told(&stage) - before), (expected, left), "{stop:?}");
-            migrated(&stage);
+            simulated.start(&input(), &approvals, None, None).await.expect("the stage works");
+            assert_eq!(simulated.ending(), RunOutcome::Completed, "{stop:?}: {}", simulated.last_failure());
+            assert_eq!((writes(&simulated).as_slice(), rebooted_nodes(&simulated) - before), (expected, left), "{stop:?}");
+            assert_migrated(&simulated);
         });
     };
     check(Stop::Asked, &all, 5);
@@ -195,13 +196,13 @@ fn the_run_goes_on_from_each_point_at_which_the_hand_stopped() {
 #[test]
 fn nothing_is_done_before_a_person_has_seen_what_was_found() {
     on_paused_time(async {
-        let stage = stage();
-        by_hand(&stage, Stop::RebootedInPart).await;
-        let before = stage.effects().len();
-        stage.start(&input(), &[], None, None).await.expect("the stage works");
-        assert_eq!(stage.ending(), Ending::AtGates(vec!["adopt".to_owned()]));
-        assert_eq!(stage.effects().len(), before);
-        let question = stage.question("adopt");
+        let simulated = test_cluster();
+        by_hand(&simulated, Stop::RebootedInPart).await;
+        let before = simulated.effects().len();
+        simulated.start(&input(), &[], None, None).await.expect("the stage works");
+        assert_eq!(simulated.ending(), RunOutcome::AtGates(vec!["adopt".to_owned()]));
+        assert_eq!(simulated.effects().len(), before);
+        let question = simulated.gate_text("adopt");
         for part in [
             "network.config: spec.networkType OVNKubernetes, status.networkType OVNKubernetes, status.migration OVNKubernetes",
             "5 of 5 nodes are prepared for OVN-Kubernetes",
@@ -220,95 +221,98 @@ fn nothing_is_done_before_a_person_has_seen_what_was_found() {
 #[test]
 fn who_goes_on_by_hand_meanwhile_is_seen_and_asked_about() {
     on_paused_time(async {
-        let stage = stage();
-        by_hand(&stage, Stop::Prepared).await;
-        stage.start(&input(), &["etcd-backup", "switch-network"].map(str::to_owned), None, None).await.expect("the stage works");
-        assert_eq!(stage.ending(), Ending::AtGates(vec!["adopt".to_owned()]));
-        set(&stage, false, &["spec", "networkType"], &json!("OVNKubernetes"));
-        pass(&stage, 3).await;
-        shut_down(&stage, "worker-1").await;
-        pass(&stage, 30).await;
-        stage.approve("adopt").await.expect("an open gate");
-        assert_eq!(stage.ending(), Ending::AtGates(vec!["adopt".to_owned()]), "it is another step now");
-        let question = stage.question("adopt");
+        let simulated = test_cluster();
+        by_hand(&simulated, Stop::Prepared).await;
+        simulated
+            .start(&input(), &["etcd-backup", "switch-network"].map(str::to_owned), None, None)
+            .await
+            .expect("the stage works");
+        assert_eq!(simulated.ending(), RunOutcome::AtGates(vec!["adopt".to_owned()]));
+        set(&simulated, false, &["spec", "networkType"], &json!("OVNKubernetes"));
+        advance_minutes(&simulated, 3).await;
+        shut_down(&simulated, "worker-1").await;
+        advance_minutes(&simulated, 30).await;
+        simulated.approve("adopt").await.expect("an open gate");
+        assert_eq!(simulated.ending(), RunOutcome::AtGates(vec!["adopt".to_owned()]), "it is another step now");
+        let question = simulated.gate_text("adopt");
         assert!(question.contains("- the reboot of worker-1"), "{question}");
         // A node fewer to reboot is what was agreed to.
-        shut_down(&stage, "worker-0").await;
-        pass(&stage, 30).await;
-        stage.approve("adopt").await.expect("an open gate");
-        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-        assert_eq!(writes(&stage), ["end", "settings", "namespace"]);
-        migrated(&stage);
+        shut_down(&simulated, "worker-0").await;
+        advance_minutes(&simulated, 30).await;
+        simulated.approve("adopt").await.expect("an open gate");
+        assert_eq!(simulated.ending(), RunOutcome::Completed, "{}", simulated.last_failure());
+        assert_eq!(writes(&simulated), ["end", "settings", "namespace"]);
+        assert_migrated(&simulated);
     });
 }
 
 #[test]
 fn what_contradicts_itself_or_cannot_be_told_stops_plan_and_run() {
-    let check = |stop: Stop, edit: &dyn Fn(&Stage), part: &str| {
+    let check = |stop: Stop, edit: &dyn Fn(&TestCluster), part: &str| {
         on_paused_time(async {
-            let stage = stage();
+            let simulated = test_cluster();
             if stop != Stop::Done {
-                by_hand(&stage, stop).await;
+                by_hand(&simulated, stop).await;
             }
-            edit(&stage);
-            pass(&stage, 3).await;
-            let before = stage.effects().len();
-            let blockers = stage.blockers(&input()).await.expect("a plan").join("\n");
+            edit(&simulated);
+            advance_minutes(&simulated, 3).await;
+            let before = simulated.effects().len();
+            let blockers = simulated.blockers(&input()).await.expect("a plan").join("\n");
             assert!(blockers.contains(part), "{stop:?}, {part}: the plan says: {blockers}");
-            stage.start(&input(), &["adopt".to_owned()], None, None).await.expect("the stage works");
-            let Ending::Failed(error) = stage.ending() else { panic!("{stop:?}: {:?}", stage.ending()) };
+            simulated.start(&input(), &["adopt".to_owned()], None, None).await.expect("the stage works");
+            let RunOutcome::Failed(error) = simulated.ending() else { panic!("{stop:?}: {:?}", simulated.ending()) };
             assert!(error.contains(part), "the run: {error}");
-            assert_eq!(stage.effects().len(), before, "{stop:?}");
+            assert_eq!(simulated.effects().len(), before, "{stop:?}");
         });
     };
     // Nothing was done at all.
     check(Stop::Done, &|_| {}, "no migration to OVNKubernetes has started yet; run it with `windlass start sdn-to-ovn`");
-    let end = |stage: &Stage| set(stage, true, &["spec", "migration"], &Value::Null);
+    let end = |simulated: &TestCluster| set(simulated, true, &["spec", "migration"], &Value::Null);
     check(Stop::RebootedInPart, &end, "the migration was ended, but master-0, master-2, worker-1 have not rebooted");
     check(Stop::Rolling, &end, "they are being rolled back");
-    let silence = |stage: &Stage| {
+    let silence = |simulated: &TestCluster| {
         let when = When::default();
-        stage.sim.disturb(WorldFault::NodeSilent { when, node: "worker-1".to_owned(), minutes: None });
+        simulated.sim.disturb(WorldFault::NodeSilent { when, node: "worker-1".to_owned(), minutes: None });
     };
     check(Stop::RebootedInPart, &silence, "can't tell whether worker-1 has rebooted since the switch: it is not ready");
-    let lose = |stage: &Stage| {
+    let lose = |simulated: &TestCluster| {
         let key = "machineconfiguration.openshift.io/currentConfig";
         let edit = |node: &mut Value| node["metadata"]["annotations"][key] = json!("rendered-worker-older");
-        stage.sim.store().modify(&NODES, None, "worker-1", edit).expect("it is there");
+        simulated.sim.store().modify(&NODES, None, "worker-1", edit).expect("it is there");
     };
     check(Stop::Switched, &lose, "it would come back from its reboot without a network");
 }
 
-fn proof(before: for<'a> fn(&'a Stage) -> futures::future::LocalBoxFuture<'a, ()>) -> Proof {
+fn proof(before: for<'a> fn(&'a TestCluster) -> futures::future::LocalBoxFuture<'a, ()>) -> Proof {
     Proof {
         workflow: "sdn-to-ovn",
         input: input(),
         approvals: ["adopt", "etcd-backup", "switch-network"].map(str::to_owned).to_vec(),
         shape: shape(),
-        around: Around {
+        hooks: Hooks {
             before,
-            after: |stage| async { migrated(stage) }.boxed_local(),
+            after: |simulated| async { assert_migrated(simulated) }.boxed_local(),
             // A host may be told to reboot more than once; what counts is how often it does.
             effect: |effect| (!effect.contains("/exec?")).then(|| effect.to_owned()),
-            ..Around::default()
+            ..Hooks::default()
         },
     }
 }
 
 fn half_rebooted() -> Proof {
-    proof(|stage| by_hand(stage, Stop::RebootedInPart).boxed_local())
+    proof(|simulated| by_hand(simulated, Stop::RebootedInPart).boxed_local())
 }
 
 #[test]
 fn a_migration_that_is_taken_over_survives_a_crash_at_every_append() {
     crash_at_every_append(&half_rebooted());
-    crash_at_every_append(&proof(|stage| by_hand(stage, Stop::Rolling).boxed_local()));
+    crash_at_every_append(&proof(|simulated| by_hand(simulated, Stop::Rolling).boxed_local()));
 }
 
 #[test]
 fn a_migration_that_is_taken_over_survives_an_hour_without_a_worker() {
     let mut proof = half_rebooted();
-    proof.around.away = Duration::from_secs(3600);
+    proof.hooks.away = Duration::from_secs(3600);
     crash_at_every_append(&proof);
 }
 
@@ -320,12 +324,12 @@ fn a_migration_that_is_taken_over_survives_crashes_before_effects_and_lost_repli
 
 #[test]
 fn a_migration_that_is_taken_over_is_owed_until_it_is_ended() {
-    fail_every_activity(&half_rebooted(), |stage, what| {
-        let held: Vec<String> = stage.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
-        let effects = writes(stage);
-        if stage.ending() == Ending::Completed {
+    fail_every_activity(&half_rebooted(), |simulated, what| {
+        let held: Vec<String> = simulated.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
+        let effects = writes(simulated);
+        if simulated.ending() == RunOutcome::Completed {
             assert!(held.is_empty(), "{what}: {held:?}");
-        } else if told(stage) > 0 && !effects.contains(&"end") {
+        } else if rebooted_nodes(simulated) > 0 && !effects.contains(&"end") {
             assert!(held.iter().any(|key| key == "network-migration"), "{what}: {held:?}");
         }
     });

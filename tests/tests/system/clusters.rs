@@ -56,8 +56,8 @@ impl Served {
     }
 
     async fn json(&self, args: &[&str]) -> Result<Value> {
-        let said = self.windlass(&[args, &["-o", "json"]].concat()).await?;
-        serde_json::from_slice(&said.stdout).with_context(|| String::from_utf8_lossy(&said.stderr).into_owned())
+        let output = self.windlass(&[args, &["-o", "json"]].concat()).await?;
+        serde_json::from_slice(&output.stdout).with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())
     }
 }
 

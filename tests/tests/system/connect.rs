@@ -15,17 +15,17 @@ use windlass_cluster::views::ClusterVersion;
 use windlass_cluster::{CallBudget, Cluster, Connection, Settings};
 use windlass_engine::{ActivityError, Json};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
-use windlass_tests::Stage;
+use windlass_tests::TestCluster;
 use windlass_workflows::plan::draft;
 
 /// A served cluster, and a folder for kubeconfigs and plugins.
-struct Site {
+struct Harness {
     dir: tempfile::TempDir,
     _sim: Sim,
     server: SimServer,
 }
 
-impl Site {
+impl Harness {
     async fn new() -> Result<Self> {
         let dir = tempfile::tempdir()?;
         let epoch = chrono::DateTime::from_timestamp(1_762_156_800, 0).context("an epoch")?;
@@ -62,16 +62,16 @@ impl Site {
 /// Catches: an error repeats the environment, the arguments or the output of the plugin; or one that is recorded repeats its messages.
 #[tokio::test]
 async fn of_a_failing_plugin_only_its_last_message_is_said_and_only_at_the_start() -> Result<()> {
-    let site = Site::new().await?;
-    let fail = site.path("fail");
-    let answer = format!(r#"{{"status":{{"token":"{}","expirationTimestamp":"'$(date -u +%FT%TZ)'"}}}}"#, site.token()?);
+    let harness = Harness::new().await?;
+    let fail = harness.path("fail");
+    let answer = format!(r#"{{"status":{{"token":"{}","expirationTimestamp":"'$(date -u +%FT%TZ)'"}}}}"#, harness.token()?);
     let text = format!(
         "[ -e {} ] && {{ echo MARK-OUT; echo one moment >&2; echo the session has expired, run: sso login >&2; exit 3; }}\necho '{answer}'",
         fail.display()
     );
-    let plugin = site.program("plugin", &text)?;
+    let plugin = harness.program("plugin", &text)?;
     let exec = "{apiVersion: client.authentication.k8s.io/v1, interactiveMode: Never, args: [MARK-ARG], env: [{name: KEY, value: MARK-ENV}]";
-    let connection = site.kubeconfig(&format!("exec: {exec}, command: {}}}", plugin.display()))?;
+    let connection = harness.kubeconfig(&format!("exec: {exec}, command: {}}}", plugin.display()))?;
 
     let cluster = Cluster::connect_with(&connection, Settings::default()).await?;
     assert!(cluster.get::<ClusterVersion>(None, "version").await?.is_some());
@@ -93,19 +93,22 @@ async fn of_a_failing_plugin_only_its_last_message_is_said_and_only_at_the_start
 /// upstream: kubeconfig-as-kubectl
 #[tokio::test]
 async fn every_kubeconfig_that_kubectl_takes_gets_in() -> Result<()> {
-    let site = Site::new().await?;
-    let own = fs::read_to_string(site.server.kubeconfig())?;
-    let (server, token) = (site.server.address(), site.token()?);
+    let harness = Harness::new().await?;
+    let own = fs::read_to_string(harness.server.kubeconfig())?;
+    let (server, token) = (harness.server.address(), harness.token()?);
     let field =
         |name: &str| own.lines().find_map(|line| Some(line.trim().strip_prefix(name)?.trim().to_owned())).context("a field");
     let authority = field("certificate-authority-data:")?;
     let pem = String::from_utf8(BASE64.decode(&authority)?)?;
-    fs::write(site.path("ca.pem"), format!("the lab's\n{pem}\n-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"))?;
-    fs::write(site.path("token"), format!("{token}\n"))?;
+    fs::write(
+        harness.path("ca.pem"),
+        format!("the lab's\n{pem}\n-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"),
+    )?;
+    fs::write(harness.path("token"), format!("{token}\n"))?;
     let (head, tail) = authority.split_at(64);
-    site.program("json", &format!(r#"echo '{{"status": {{"token": "{token}"}}}}'"#))?;
-    site.program("yaml", &format!("printf 'apiVersion: v1\\nstatus:\\n  token: {token}\\n'"))?;
-    site.program(
+    harness.program("json", &format!(r#"echo '{{"status": {{"token": "{token}"}}}}'"#))?;
+    harness.program("yaml", &format!("printf 'apiVersion: v1\\nstatus:\\n  token: {token}\\n'"))?;
+    harness.program(
         "curious",
         &format!(r#"case $KUBERNETES_EXEC_INFO in *"{server}"*) exec "$(dirname "$0")/json";; esac; exit 1"#),
     )?;
@@ -114,7 +117,7 @@ async fn every_kubeconfig_that_kubectl_takes_gets_in() -> Result<()> {
     let exec = "apiVersion: client.authentication.k8s.io/v1beta1";
     let cases: &[(&str, String, String)] = &[
         ("as oc login writes it", ca.clone(), format!("token: {token}")),
-        ("a token file with a newline", ca.clone(), format!("tokenFile: {}", site.path("token").display())),
+        ("a token file with a newline", ca.clone(), format!("tokenFile: {}", harness.path("token").display())),
         ("a token file beside the kubeconfig", ca.clone(), "tokenFile: token".to_owned()),
         ("a token until its file is there", ca.clone(), format!("{{token: {token}, tokenFile: later}}")),
         ("wrapped base64", format!("certificate-authority-data: |\n      {head}\n      {tail}"), format!("token: {token}")),
@@ -147,7 +150,7 @@ async fn every_kubeconfig_that_kubectl_takes_gets_in() -> Result<()> {
             "preferences: {{}}\ncurrent-context: lab\ncontexts:\n- {{name: old, context: {{cluster: gone}}}}\n- {{name: lab, context: {{cluster: lab, user: me}}}}\n\
              clusters:\n- name: lab\n  cluster:\n    server: https://{server}\n    {cluster}\nusers:\n- name: me\n  user:\n    {user}\n"
         );
-        let path = site.path("kubeconfig");
+        let path = harness.path("kubeconfig");
         fs::write(&path, text)?;
         let connected = Cluster::connect(&Connection { kubeconfig: Some(path), context: None }).await;
         assert!(connected.is_ok(), "{name}: {}", connected.err().map(|error| error.to_string()).unwrap_or_default());
@@ -157,10 +160,10 @@ async fn every_kubeconfig_that_kubectl_takes_gets_in() -> Result<()> {
 
 #[tokio::test]
 async fn a_plugin_that_is_missing_is_named_with_how_to_install_it() -> Result<()> {
-    let site = Site::new().await?;
+    let harness = Harness::new().await?;
     let check = async |hint: &str, expect: &str| {
         let user = format!("exec: {{apiVersion: client.authentication.k8s.io/v1, command: sso-login{hint}}}");
-        let connection = site.kubeconfig(&user)?;
+        let connection = harness.kubeconfig(&user)?;
         let Err(error) = Cluster::connect(&connection).await else { panic!("connected") };
         assert_eq!(error.to_string(), format!("the login plugin sso-login is not installed; {expect}"));
         anyhow::Ok(())
@@ -173,14 +176,14 @@ async fn a_plugin_that_is_missing_is_named_with_how_to_install_it() -> Result<()
 #[tokio::test(start_paused = true)]
 async fn a_plan_for_sixty_nodes_over_a_slow_line_takes_under_three_seconds() -> Result<()> {
     let shape = ClusterShape::default().with_pools("worker=57").map_err(anyhow::Error::msg)?;
-    let stage = Stage::new("eus-update", shape, Scenario::calm());
-    stage.sim.faults().add(serde_json::from_value(json!({"api": [{"effect": {"delay": {"seconds": 0.02}}}]}))?);
-    let settings = Settings { budget: Some(CallBudget::POLITE), ..Settings::simulated(stage.clock().clone()) };
+    let test_cluster = TestCluster::new("eus-update", shape, Scenario::calm());
+    test_cluster.sim.faults().add(serde_json::from_value(json!({"api": [{"effect": {"delay": {"seconds": 0.02}}}]}))?);
+    let settings = Settings { budget: Some(CallBudget::POLITE), ..Settings::simulated(test_cluster.clock().clone()) };
     let start = tokio::time::Instant::now();
-    let client = kube::Client::new(stage.sim.service(), "default");
+    let client = kube::Client::new(test_cluster.sim.service(), "default");
     let cluster = Arc::new(Cluster::from_client(client, settings).await?);
     let input = Json::of(&json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60}))?;
-    let draft = draft(&cluster, stage.clock(), "eus-update", &input, &Estimates::default()).await;
+    let draft = draft(&cluster, test_cluster.clock(), "eus-update", &input, &Estimates::default()).await;
     assert!(draft.is_ok_and(|draft| draft.preflight.is_some()), "the plan has a preflight in it");
     assert!(start.elapsed() < Duration::from_secs(3), "{:?}", start.elapsed());
     Ok(())

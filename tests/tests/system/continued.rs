@@ -5,35 +5,35 @@ use windlass_engine::control::Action;
 use windlass_sim::check::ClusterBaseline;
 use windlass_sim::store::resources::{CLUSTERVERSIONS, MACHINECONFIGPOOLS};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{Ending, Stage, on_paused_time};
+use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
 fn gates(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
 }
 
 /// Drives a run to a gate, and rejects it there; gives the error that the run ended with.
-async fn rejected_at(stage: &Stage, input: &Value, approvals: &[&str], gate: &str) -> String {
-    stage.start(input, &gates(approvals), None, None).await.expect("the stage works");
-    assert_eq!(stage.ending(), Ending::AtGates(gates(&[gate])));
-    stage.send(Action::Reject { gate: gate.to_owned() }).expect("the journal works").expect("the gate is open");
-    stage.resume(None).await.expect("the stage works");
-    let ending = stage.ending();
-    let failed = if let Ending::Failed(error) = ending { Ok(error) } else { Err(ending) };
+async fn rejected_at(cluster: &TestCluster, input: &Value, approvals: &[&str], gate: &str) -> String {
+    cluster.start(input, &gates(approvals), None, None).await.expect("the stage works");
+    assert_eq!(cluster.ending(), RunOutcome::AtGates(gates(&[gate])));
+    cluster.send(Action::Reject { gate: gate.to_owned() }).expect("the journal works").expect("the gate is open");
+    cluster.resume(None).await.expect("the stage works");
+    let ending = cluster.ending();
+    let failed = if let RunOutcome::Failed(error) = ending { Ok(error) } else { Err(ending) };
     failed.expect("a rejected run fails")
 }
 
 /// Drives the run that continues to its end.
-async fn continued(stage: Stage, input: &Value, approvals: &[&str]) -> Stage {
-    let stage = stage.next_run(if input.get("target").is_some() { "eus-update" } else { "cluster-update" });
-    assert_eq!(stage.blockers(input).await.expect("there is a plan"), Vec::<String>::new());
-    stage.start(input, &gates(approvals), None, None).await.expect("the stage works");
-    assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-    assert!(stage.state().is_some_and(|state| state.held.is_empty()), "nothing is left to revert");
-    stage
+async fn continued(cluster: TestCluster, input: &Value, approvals: &[&str]) -> TestCluster {
+    let cluster = cluster.next_run(if input.get("target").is_some() { "eus-update" } else { "cluster-update" });
+    assert_eq!(cluster.blockers(input).await.expect("there is a plan"), Vec::<String>::new());
+    cluster.start(input, &gates(approvals), None, None).await.expect("the stage works");
+    assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+    assert!(cluster.state().is_some_and(|state| state.held.is_empty()), "nothing is left to revert");
+    cluster
 }
 
-fn broken(before: &ClusterBaseline, stage: &Stage, releases: &[&str]) -> Vec<String> {
-    before.check_update(&stage.sim, releases).iter().map(ToString::to_string).collect()
+fn broken(before: &ClusterBaseline, cluster: &TestCluster, releases: &[&str]) -> Vec<String> {
+    before.check_update(&cluster.sim, releases).iter().map(ToString::to_string).collect()
 }
 
 #[test]
@@ -41,13 +41,13 @@ fn pools_that_a_rejected_update_left_paused_are_updated_by_the_next_run() {
     let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});
     let check = |approved: &'static [&'static str], rejected: &'static str, left: &'static [&'static str]| {
         on_paused_time(async {
-            let stage = Stage::new("eus-update", ClusterShape::default(), Scenario::default());
-            let before = ClusterBaseline::of(&stage.sim);
-            let error = rejected_at(&stage, &input, approved, rejected).await;
+            let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
+            let before = ClusterBaseline::of(&cluster.sim);
+            let error = rejected_at(&cluster, &input, approved, rejected).await;
             let again = "\nTo continue with the pools that are still paused: windlass start eus-update --to 4.18";
             assert!(error.ends_with(again), "{error}");
-            let stage = continued(stage, &input, left).await;
-            assert_eq!(broken(&before, &stage, &["4.17.11", "4.18.5"]), Vec::<String>::new(), "{rejected}");
+            let cluster = continued(cluster, &input, left).await;
+            assert_eq!(broken(&before, &cluster, &["4.17.11", "4.18.5"]), Vec::<String>::new(), "{rejected}");
         });
     };
     check(&["ack-hop-1", "ack-hop-2", "release-pool-infra"], "release-pool-worker", &["release-pool-worker"]);
@@ -60,19 +60,19 @@ fn pools_that_a_rejected_update_left_paused_are_updated_by_the_next_run() {
 #[test]
 fn a_rejected_patch_update_is_continued_by_naming_its_release_again() {
     on_paused_time(async {
-        let stage = Stage::new("cluster-update", ClusterShape::default(), Scenario::default());
+        let cluster = TestCluster::new("cluster-update", ClusterShape::default(), Scenario::default());
         let newest = json!({"wanted": "newest", "pause_days": 14});
-        let error = rejected_at(&stage, &newest, &["release-pool-infra"], "release-pool-worker").await;
-        let version = stage.sim.store().get(&CLUSTERVERSIONS, None, "version").expect("it is there");
+        let error = rejected_at(&cluster, &newest, &["release-pool-infra"], "release-pool-worker").await;
+        let version = cluster.sim.store().get(&CLUSTERVERSIONS, None, "version").expect("it is there");
         let release = version["status"]["desired"]["version"].as_str().expect("it has a release").to_owned();
         assert!(error.ends_with(&format!("windlass start cluster-update --to {release}")), "{error}");
         let mut input = json!({"wanted": {"version": release}, "pause_days": 14});
-        let stage = stage.next_run("cluster-update");
-        let blockers = stage.blockers(&input).await.expect("there is a plan");
+        let cluster = cluster.next_run("cluster-update");
+        let blockers = cluster.blockers(&input).await.expect("there is a plan");
         assert!(blockers.iter().any(|line| line.starts_with("pools: pool worker is")), "{blockers:?}");
         input["terms"] = json!({"left_paused": ["worker"]});
-        let stage = continued(stage, &input, &["release-pool-worker"]).await;
-        assert!(stage.sim.reboot_counts().values().all(|count| *count == 1), "{:?}", stage.sim.reboot_counts());
+        let cluster = continued(cluster, &input, &["release-pool-worker"]).await;
+        assert!(cluster.sim.reboot_counts().values().all(|count| *count == 1), "{:?}", cluster.sim.reboot_counts());
     });
 }
 
@@ -85,14 +85,14 @@ fn canary_waves_of_a_stopped_update_are_taken_over() {
         json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": {"canary": canary}})
     };
     on_paused_time(async {
-        let stage = Stage::new("eus-update", ClusterShape::default(), Scenario::default());
-        let before = ClusterBaseline::of(&stage.sim);
+        let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
+        let before = ClusterBaseline::of(&cluster.sim);
         let failing = update(json!({"http": [{"url": "http://shop.example.com/no-such-path", "expect_status": 200}]}));
         let approvals = ["ack-hop-1", "ack-hop-2", "release-pool-workerpool-canary"];
-        rejected_at(&stage, &failing, &approvals, "canary-canary").await;
-        let stage = continued(stage, &update(json!({})), &["release-pool-infra", "release-pool-worker"]).await;
-        assert_eq!(broken(&before, &stage, &["4.17.11", "4.18.5"]), Vec::<String>::new());
-        let pools = stage.sim.store().list(&MACHINECONFIGPOOLS);
+        rejected_at(&cluster, &failing, &approvals, "canary-canary").await;
+        let cluster = continued(cluster, &update(json!({})), &["release-pool-infra", "release-pool-worker"]).await;
+        assert_eq!(broken(&before, &cluster, &["4.17.11", "4.18.5"]), Vec::<String>::new());
+        let pools = cluster.sim.store().list(&MACHINECONFIGPOOLS);
         let pools: Vec<&str> = pools.iter().filter_map(|pool| pool["metadata"]["name"].as_str()).collect();
         assert_eq!(pools, ["infra", "master", "worker"]);
     });

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use windlass_engine::journal::{DiskJournal, Journal as _, JournalError, JournalOptions, RecoveryNote, verify};
 use windlass_engine::{AttemptHook, AttemptInfo, Before, Event, Record};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::Stage;
+use windlass_tests::TestCluster;
 
 /// In the middle of the second hop.
 const CRASH_AT: usize = 20;
@@ -26,12 +26,12 @@ fn approvals() -> Vec<String> {
 
 /// Tells when a certain attempt begins.
 #[derive(Default)]
-struct TellAt {
+struct SendAt {
     seen: AtomicUsize,
     reached: Notify,
 }
 
-impl AttemptHook for TellAt {
+impl AttemptHook for SendAt {
     fn before(&self, _: &AttemptInfo) -> Before {
         if self.seen.fetch_add(1, Ordering::Relaxed) == CRASH_AT {
             self.reached.notify_one();
@@ -40,64 +40,64 @@ impl AttemptHook for TellAt {
     }
 }
 
-fn open(stage: &Stage, dir: &Path) -> Result<DiskJournal, JournalError> {
-    DiskJournal::open(dir, stage.clock(), JournalOptions::default())
+fn open(cluster: &TestCluster, dir: &Path) -> Result<DiskJournal, JournalError> {
+    DiskJournal::open(dir, cluster.clock(), JournalOptions::default())
 }
 
 /// Drives the run into its second hop and drops the worker there.
-async fn half_way(stage: &Stage, dir: &Path) {
-    let hook = Arc::new(TellAt::default());
-    let journal = Box::new(open(stage, dir).unwrap());
+async fn half_way(cluster: &TestCluster, dir: &Path) {
+    let hook = Arc::new(SendAt::default());
+    let journal = Box::new(open(cluster, dir).unwrap());
     // As the command does; this makes the store.
     journal.recovery();
-    let creation = stage.creation(&input(), &approvals()).unwrap();
+    let creation = cluster.creation(&input(), &approvals()).unwrap();
     tokio::select! {
-        driven = stage.drive(journal, Some(creation), Some(hook.clone())) => driven.unwrap(),
+        driven = cluster.drive(journal, Some(creation), Some(hook.clone())) => driven.unwrap(),
         () = hook.reached.notified() => {}
     }
 }
 
-fn records(stage: &Stage, dir: &Path) -> Vec<Record> {
+fn records(cluster: &TestCluster, dir: &Path) -> Vec<Record> {
     let mut records = Vec::new();
     let keep = &mut |record| {
         records.push(record);
         std::ops::ControlFlow::Continue(())
     };
-    open(stage, dir).unwrap().replay(stage.run_id(), keep).unwrap();
+    open(cluster, dir).unwrap().replay(cluster.run_id(), keep).unwrap();
     records
 }
 
 /// What the cluster sees of a run that nobody disturbs.
-fn calm() -> Vec<String> {
+fn baseline() -> Vec<String> {
     on_paused_time(async {
         let dir = tempfile::tempdir().unwrap();
-        let stage = Stage::new("eus-update", ClusterShape::default(), Scenario::default());
-        let creation = stage.creation(&input(), &approvals()).unwrap();
-        stage.drive(Box::new(open(&stage, dir.path()).unwrap()), Some(creation), None).await.unwrap();
-        stage.effects()
+        let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
+        let creation = cluster.creation(&input(), &approvals()).unwrap();
+        cluster.drive(Box::new(open(&cluster, dir.path()).unwrap()), Some(creation), None).await.unwrap();
+        cluster.effects()
     })
 }
 
 /// Damages a journal half way, resumes, and compares what the cluster saw; gives what opening said. A lossy damage takes
 /// events that were acknowledged.
-fn check(calm: &[String], what: &str, lossy: bool, damage: impl FnOnce(&Path)) -> Vec<RecoveryNote> {
+fn check(baseline: &[String], what: &str, lossy: bool, damage: impl FnOnce(&Path)) -> Vec<RecoveryNote> {
     on_paused_time(async {
         let dir = tempfile::tempdir().unwrap();
-        let stage = Stage::new("eus-update", ClusterShape::default(), Scenario::default());
-        half_way(&stage, dir.path()).await;
+        let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
+        half_way(&cluster, dir.path()).await;
         damage(dir.path());
-        let journal = open(&stage, dir.path()).unwrap();
-        let said = journal.recovery().to_vec();
-        stage.drive(Box::new(journal), None, None).await.unwrap();
-        let (effects, last) = (stage.effects(), records(&stage, dir.path()).pop().unwrap());
+        let journal = open(&cluster, dir.path()).unwrap();
+        let output = journal.recovery().to_vec();
+        cluster.drive(Box::new(journal), None, None).await.unwrap();
+        let (effects, last) = (cluster.effects(), records(&cluster, dir.path()).pop().unwrap());
         match last.event {
-            Event::RunCompleted { .. } => assert_eq!(effects, calm, "{what}: the cluster saw other writes"),
+            Event::RunCompleted { .. } => assert_eq!(effects, baseline, "{what}: the cluster saw other writes"),
             // What was acknowledged and is gone can't all be found out again; then the run asks, and nothing is done twice.
-            Event::RunParked { .. } if lossy => assert!(calm.starts_with(&effects), "{what}: the cluster saw {effects:?}"),
+            Event::RunParked { .. } if lossy => assert!(baseline.starts_with(&effects), "{what}: the cluster saw {effects:?}"),
             other => panic!("{what}: the run ended with {other:?}"),
         }
         assert!(verify(dir.path()).unwrap().damage.is_none(), "{what}");
-        said
+        output
     })
 }
 
@@ -129,21 +129,21 @@ fn segment(dir: &Path) -> PathBuf {
     files_below(&dir.join("log")).pop().unwrap()
 }
 
-fn rebuilt(said: &[RecoveryNote]) -> bool {
-    said.iter().any(|note| matches!(note, RecoveryNote::StoreRebuilt { .. }))
+fn rebuilt(output: &[RecoveryNote]) -> bool {
+    output.iter().any(|note| matches!(note, RecoveryNote::StoreRebuilt { .. }))
 }
 
 #[test]
 fn a_deleted_store_is_made_again_and_the_run_goes_on() {
-    let said = check(&calm(), "store deleted", false, |dir| fs::remove_dir_all(dir.join("store")).unwrap());
-    assert!(rebuilt(&said), "{said:?}");
+    let output = check(&baseline(), "store deleted", false, |dir| fs::remove_dir_all(dir.join("store")).unwrap());
+    assert!(rebuilt(&output), "{output:?}");
 }
 
 #[test]
 fn a_flipped_byte_in_the_store_changes_nothing() {
-    let calm = calm();
+    let baseline = baseline();
     for share in [0, 1, 2, 3] {
-        check(&calm, &format!("every file of the store flipped at {share}/4"), false, |dir| {
+        check(&baseline, &format!("every file of the store flipped at {share}/4"), false, |dir| {
             for file in files_below(&dir.join("store")) {
                 let length = usize::try_from(fs::metadata(&file).unwrap().len()).unwrap();
                 if length > 0 {
@@ -156,16 +156,16 @@ fn a_flipped_byte_in_the_store_changes_nothing() {
 
 #[test]
 fn a_log_whose_tail_is_cut_goes_on_from_what_is_left() {
-    let calm = calm();
+    let baseline = baseline();
     for bytes in [1, 60, 333, 1_000, 4_000] {
         // The last record alone may be torn by a crash; more is a loss.
         let lossy = bytes > 400;
-        let said = check(&calm, &format!("{bytes} bytes cut off the log"), lossy, |dir| {
+        let output = check(&baseline, &format!("{bytes} bytes cut off the log"), lossy, |dir| {
             let file = fs::OpenOptions::new().write(true).open(segment(dir)).unwrap();
             file.set_len(file.metadata().unwrap().len() - bytes).unwrap();
         });
-        let cut = said.iter().any(|note| matches!(note, RecoveryNote::TailCut { .. }));
-        assert!(cut || rebuilt(&said), "{bytes} bytes cut, and nobody was told: {said:?}");
+        let cut = output.iter().any(|note| matches!(note, RecoveryNote::TailCut { .. }));
+        assert!(cut || rebuilt(&output), "{bytes} bytes cut, without a recovery note: {output:?}");
     }
 }
 
@@ -173,13 +173,13 @@ fn a_log_whose_tail_is_cut_goes_on_from_what_is_left() {
 fn a_flipped_byte_in_the_log_is_named_and_no_worker_starts() {
     on_paused_time(async {
         let dir = tempfile::tempdir().unwrap();
-        let stage = Stage::new("eus-update", ClusterShape::default(), Scenario::default());
-        half_way(&stage, dir.path()).await;
+        let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
+        half_way(&cluster, dir.path()).await;
         let whole = verify(dir.path()).unwrap();
         flip(&segment(dir.path()), 2_000);
         let found = verify(dir.path()).unwrap().damage.unwrap();
         assert!(found.record > 1 && found.record < whole.records, "{found:?}");
-        let refused = open(&stage, dir.path()).err();
+        let refused = open(&cluster, dir.path()).err();
         assert!(matches!(&refused, Some(JournalError::Corrupt { record, .. }) if *record == found.record), "{refused:?}");
     });
 }

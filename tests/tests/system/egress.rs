@@ -16,7 +16,7 @@ use windlass_sim::{
     ClusterShape, Scenario,
     shape::{CniPlugin, Platform},
 };
-use windlass_tests::{Ending, Stage, on_paused_time};
+use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
 const GATES: [&str; 3] = ["etcd-backup", "prepare-nodes", "switch-network"];
 const ALL: &str = "migrated: 3 egress IPs, 2 egress firewalls, multicast in 1 namespace";
@@ -27,21 +27,21 @@ fn shape(network: CniPlugin) -> ClusterShape {
         .expect("a shape")
 }
 
-async fn migrate(workflow: &'static str, shape: ClusterShape, input: Value) -> Stage {
-    let stage = Stage::new(workflow, shape, Scenario::default());
-    stage.start(&input, &GATES.map(str::to_owned), None, None).await.expect("the stage works");
-    stage
+async fn migrate(workflow: &'static str, shape: ClusterShape, input: Value) -> TestCluster {
+    let cluster = TestCluster::new(workflow, shape, Scenario::default());
+    cluster.start(&input, &GATES.map(str::to_owned), None, None).await.expect("the stage works");
+    cluster
 }
 
 /// What the run says that it did, once it is over.
-fn result(stage: &Stage) -> String {
-    assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-    format!("{:?}", stage.state().expect("it is on record").ended)
+fn result(cluster: &TestCluster) -> String {
+    assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+    format!("{:?}", cluster.state().expect("it is on record").ended)
 }
 
 /// What the look before the migration found, which is what a plan shows.
-fn report(stage: &Stage) -> MigrationReport {
-    let found = stage.history().into_iter().find_map(|record| {
+fn report(cluster: &TestCluster) -> MigrationReport {
+    let found = cluster.history().into_iter().find_map(|record| {
         let Event::ActivityCompleted { output, .. } = record.event else { return None };
         output.to().ok()
     });
@@ -69,10 +69,10 @@ fn copied(result: &str) -> Vec<Value> {
 #[test]
 fn all_comes_over_to_ovn_kubernetes_and_a_copy_stays() {
     on_paused_time(async {
-        let stage = migrate("sdn-to-ovn", shape(CniPlugin::Sdn), json!({})).await;
-        let result = result(&stage);
+        let cluster = migrate("sdn-to-ovn", shape(CniPlugin::Sdn), json!({})).await;
+        let result = result(&cluster);
         assert!(result.contains(ALL), "{result}");
-        let store = stage.sim.store();
+        let store = cluster.sim.store();
         assert_eq!(names(&store.list(&EGRESSIPS)), ["egressip-billing", "egressip-mail"]);
         assert_eq!((store.list(&EGRESSNETWORKPOLICIES).len(), store.list(&NETNAMESPACES).len()), (0, 0));
         let items = copied(&result);
@@ -87,10 +87,10 @@ fn all_comes_over_to_ovn_kubernetes_and_a_copy_stays() {
 #[test]
 fn all_comes_over_to_openshift_sdn() {
     on_paused_time(async {
-        let stage = migrate("ovn-to-sdn", shape(CniPlugin::Ovn), json!({})).await;
-        let result = result(&stage);
+        let cluster = migrate("ovn-to-sdn", shape(CniPlugin::Ovn), json!({})).await;
+        let result = result(&cluster);
         assert!(result.contains(ALL), "{result}");
-        let store = stage.sim.store();
+        let store = cluster.sim.store();
         assert_eq!(names(&store.list(&NETNAMESPACES)), ["billing", "mail", "ticker"]);
         assert!(rules(store, &EGRESSNETWORKPOLICIES, "mail").is_some() && store.list(&EGRESSFIREWALLS).is_empty());
     });
@@ -101,11 +101,11 @@ fn all_comes_over_to_openshift_sdn() {
 fn what_is_left_behind_is_told_before_and_not_asked_about_later() {
     on_paused_time(async {
         let input = json!({"features": {"egress_firewall": false, "multicast": false}});
-        let stage = migrate("sdn-to-ovn", shape(CniPlugin::Sdn), input).await;
-        let result = result(&stage);
+        let cluster = migrate("sdn-to-ovn", shape(CniPlugin::Sdn), input).await;
+        let result = result(&cluster);
         assert!(result.contains("migrated: 3 egress IPs\""), "{result}");
-        assert!(stage.sim.store().list(&EGRESSFIREWALLS).is_empty());
-        let warnings = report(&stage).warnings.join("\n");
+        assert!(cluster.sim.store().list(&EGRESSFIREWALLS).is_empty());
+        let warnings = report(&cluster).warnings.join("\n");
         for line in [
             "2 namespaces with an egress firewall will be without: billing, mail",
             "1 namespace with multicast will be without: ticker",
@@ -125,17 +125,17 @@ fn lossy() -> ClusterShape {
 #[test]
 fn what_a_person_makes_again_counts_as_carried_over() {
     on_paused_time(async {
-        let stage = migrate("sdn-to-ovn", lossy(), json!({})).await;
-        assert_eq!(stage.ending(), Ending::AtGates(vec!["egress-differs".to_owned()]));
-        let store = stage.sim.store();
+        let cluster = migrate("sdn-to-ovn", lossy(), json!({})).await;
+        assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["egress-differs".to_owned()]));
+        let store = cluster.sim.store();
         let was = store.get(&EGRESSNETWORKPOLICIES, Some("mail"), "default").expect("it is there until the migration is ended");
         let metadata = json!({"name": "default", "namespace": "mail"});
         store.create(&EGRESSFIREWALLS, json!({"metadata": metadata, "spec": was["spec"]})).expect("it is not there");
         let selector = json!({"matchLabels": {"kubernetes.io/metadata.name": "mail"}});
         let spec = json!({"egressIPs": ["10.0.200.3"], "namespaceSelector": selector});
         store.create(&EGRESSIPS, json!({"metadata": {"name": "mail"}, "spec": spec})).expect("it is not there");
-        stage.approve("egress-differs").await.expect("an open gate");
-        let result = result(&stage);
+        cluster.approve("egress-differs").await.expect("an open gate");
+        let result = result(&cluster);
         assert!(result.contains(ALL), "{result}");
     });
 }
@@ -144,9 +144,9 @@ fn what_a_person_makes_again_counts_as_carried_over() {
 #[test]
 fn who_goes_on_without_it_finds_it_in_the_result() {
     on_paused_time(async {
-        let stage = migrate("sdn-to-ovn", lossy(), json!({})).await;
-        stage.approve("egress-differs").await.expect("an open gate");
-        let result = result(&stage);
+        let cluster = migrate("sdn-to-ovn", lossy(), json!({})).await;
+        cluster.approve("egress-differs").await.expect("an open gate");
+        let result = result(&cluster);
         assert!(result.contains("not migrated, and accepted: mail no longer has an egress IP; it had 10.0.200.3"), "{result}");
     });
 }
@@ -157,36 +157,36 @@ fn who_goes_on_without_it_finds_it_in_the_result() {
 #[test]
 fn who_rejects_to_go_on_keeps_the_migration_open() {
     on_paused_time(async {
-        let stage = migrate("sdn-to-ovn", lossy(), json!({})).await;
-        stage.send(Action::Reject { gate: "egress-differs".to_owned() }).expect("a journal").expect("an open gate");
-        stage.resume(None).await.expect("the stage works");
-        assert!(matches!(stage.ending(), Ending::Failed(_)), "{:?}", stage.ending());
-        let store = stage.sim.store();
+        let cluster = migrate("sdn-to-ovn", lossy(), json!({})).await;
+        cluster.send(Action::Reject { gate: "egress-differs".to_owned() }).expect("a journal").expect("an open gate");
+        cluster.resume(None).await.expect("the stage works");
+        assert!(matches!(cluster.ending(), RunOutcome::Failed(_)), "{:?}", cluster.ending());
+        let store = cluster.sim.store();
         assert!(store.get(&NAMESPACES, None, "openshift-sdn").is_some() && !store.list(&EGRESSNETWORKPOLICIES).is_empty());
-        assert!(stage.state().expect("it is on record").held.contains_key("network-migration"));
+        assert!(cluster.state().expect("it is on record").held.contains_key("network-migration"));
     });
 }
 
 /// A cluster on 4.14 whose nodes were prepared by hand.
-async fn prepared(egress: bool) -> Stage {
+async fn prepared(egress: bool) -> TestCluster {
     let shape = ClusterShape { egress, ..shape(CniPlugin::Sdn) }.with_version("4.14.20");
-    let stage = Stage::new("sdn-to-ovn", shape, Scenario::default());
+    let cluster = TestCluster::new("sdn-to-ovn", shape, Scenario::default());
     let request = |operator: &mut Value| operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
-    stage.sim.store().modify(&NETWORKS_OPERATOR, None, "cluster", request).expect("it is there");
-    stage.sim.clock().sleep(Duration::from_secs(3 * 3600)).await;
-    stage
+    cluster.sim.store().modify(&NETWORKS_OPERATOR, None, "cluster", request).expect("it is there");
+    cluster.sim.clock().sleep(Duration::from_secs(3 * 3600)).await;
+    cluster
 }
 
 /// upstream: egress-ips-moved-early
 #[test]
 fn moved_egress_ips_forbid_a_revert_and_are_compared_and_copied_on_adoption() {
     on_paused_time(async {
-        let stage = prepared(true).await;
-        let blockers = stage.blockers(&json!({})).await.expect("a plan").join("\n");
+        let cluster = prepared(true).await;
+        let blockers = cluster.blockers(&json!({})).await.expect("a plan").join("\n");
         assert!(blockers.contains("10.0.200.3") && blockers.contains("windlass adopt-procedure sdn-to-ovn"), "{blockers}");
-        stage.start(&json!({"adopt": true}), &GATES.map(str::to_owned), None, None).await.expect("the stage works");
-        stage.approve("adopt").await.expect("an open gate");
-        let result = result(&stage);
+        cluster.start(&json!({"adopt": true}), &GATES.map(str::to_owned), None, None).await.expect("the stage works");
+        cluster.approve("adopt").await.expect("an open gate");
+        let result = result(&cluster);
         assert!(result.contains(ALL), "{result}");
         let items = copied(&result);
         assert!(["EgressIP", "NetNamespace"].iter().all(|kind| items.iter().any(|item| item["kind"] == *kind)));
@@ -196,14 +196,14 @@ fn moved_egress_ips_forbid_a_revert_and_are_compared_and_copied_on_adoption() {
 #[test]
 fn a_revert_is_offered_without_egress_ips_and_checked_again_after_the_gate() {
     on_paused_time(async {
-        let stage = prepared(false).await;
-        stage.start(&json!({}), &GATES.map(str::to_owned), None, None).await.expect("the stage works");
-        assert_eq!(stage.ending(), Ending::AtGates(vec!["take-back-migration".to_owned()]));
+        let cluster = prepared(false).await;
+        cluster.start(&json!({}), &GATES.map(str::to_owned), None, None).await.expect("the stage works");
+        assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["take-back-migration".to_owned()]));
         let late = json!({"metadata": {"name": "late"}, "spec": {"egressIPs": ["10.0.200.9"], "namespaceSelector": {}}});
-        stage.sim.store().create(&EGRESSIPS, late).expect("it is not there");
-        stage.approve("take-back-migration").await.expect("an open gate");
-        assert!(stage.last_failure().contains("10.0.200.9"), "{:?}", stage.ending());
-        assert_eq!(names(&stage.sim.store().list(&EGRESSIPS)), ["late"]);
+        cluster.sim.store().create(&EGRESSIPS, late).expect("it is not there");
+        cluster.approve("take-back-migration").await.expect("an open gate");
+        assert!(cluster.last_failure().contains("10.0.200.9"), "{:?}", cluster.ending());
+        assert_eq!(names(&cluster.sim.store().list(&EGRESSIPS)), ["late"]);
     });
 }
 
@@ -212,24 +212,24 @@ fn a_revert_is_offered_without_egress_ips_and_checked_again_after_the_gate() {
 fn egress_ips_that_no_node_may_host_are_not_called_migrated() {
     on_paused_time(async {
         let shape = ClusterShape { platform: Platform::BareMetal, ..shape(CniPlugin::Ovn) };
-        let stage = migrate("ovn-to-sdn", shape.with_version("4.14.20"), json!({})).await;
-        let warnings = report(&stage).warnings.join("\n");
+        let cluster = migrate("ovn-to-sdn", shape.with_version("4.14.20"), json!({})).await;
+        let warnings = report(&cluster).warnings.join("\n");
         assert!(warnings.contains("egress IPs will not work after the switch: "), "{warnings}");
-        assert!(report(&stage).ways.unwrap().live.join("\n").contains("a live rollback can stall"));
-        assert_eq!(stage.ending(), Ending::AtGates(vec!["egress-differs".to_owned()]), "{}", stage.last_failure());
-        assert!(stage.question("egress-differs").contains("mail has the egress IP 10.0.200.3, but no node may host it"));
+        assert!(report(&cluster).ways.unwrap().live.join("\n").contains("a live rollback can stall"));
+        assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["egress-differs".to_owned()]), "{}", cluster.last_failure());
+        assert!(cluster.gate_text("egress-differs").contains("mail has the egress IP 10.0.200.3, but no node may host it"));
         let assign = |host: &mut Value| host["egressCIDRs"] = json!(["10.0.200.0/24"]);
-        stage.sim.store().modify(&HOSTSUBNETS, None, "worker-0", assign).expect("it is there");
-        stage.approve("egress-differs").await.expect("an open gate");
-        assert!(result(&stage).contains(ALL));
+        cluster.sim.store().modify(&HOSTSUBNETS, None, "worker-0", assign).expect("it is there");
+        cluster.approve("egress-differs").await.expect("an open gate");
+        assert!(result(&cluster).contains(ALL));
     });
 }
 
 #[test]
 fn a_live_plan_names_what_is_disabled_in_between() {
     on_paused_time(async {
-        let stage = Stage::new("sdn-to-ovn", shape(CniPlugin::Sdn), Scenario::default());
-        let plan = stage.plan(&json!({"live": true})).await.expect("a plan");
+        let cluster = TestCluster::new("sdn-to-ovn", shape(CniPlugin::Sdn), Scenario::default());
+        let plan = cluster.plan(&json!({"live": true})).await.expect("a plan");
         let warnings = plan.warnings.join("\n");
         assert_eq!(plan.blockers, [""; 0]);
         assert!(warnings.contains("egress IPs are disabled until the live migration ends, in billing, mail"), "{warnings}");

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use windlass_sim::ClusterShape;
 use windlass_sim::store::resources;
 use windlass_tests::{
-    Around, Proof, Stage, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply,
+    Hooks, Proof, TestCluster, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply,
     repeat_every_activity,
 };
 
@@ -15,7 +15,7 @@ fn proof() -> Proof {
         input: json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14}),
         approvals: ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"].map(str::to_owned).to_vec(),
         shape: ClusterShape { node_health_checks: true, ..ClusterShape::default() },
-        around: Around::default(),
+        hooks: Hooks::default(),
     }
 }
 
@@ -65,7 +65,7 @@ fn it_survives_the_repeat_of_every_activity() {
 
 #[test]
 fn it_survives_the_failure_of_every_activity() {
-    fail_every_activity(&proof(), nothing_left_behind_unseen);
+    fail_every_activity(&proof(), assert_changes_recorded);
 }
 
 #[test]
@@ -74,13 +74,13 @@ fn it_survives_the_loss_of_every_reply() {
 }
 
 /// Whatever is still changed on the cluster stands in the journal as held, and nothing else does.
-fn nothing_left_behind_unseen(stage: &Stage, what: &str) {
-    let held: Vec<String> = stage.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
-    assert_eq!(held, temporary_changes(stage), "{what}: held on record, and out on the cluster");
+fn assert_changes_recorded(cluster: &TestCluster, what: &str) {
+    let held: Vec<String> = cluster.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
+    assert_eq!(held, temporary_changes(cluster), "{what}: held on record, and out on the cluster");
 }
 
-fn temporary_changes(stage: &Stage) -> Vec<String> {
-    let store = stage.sim.store();
+fn temporary_changes(cluster: &TestCluster) -> Vec<String> {
+    let store = cluster.sim.store();
     let name = |object: &Value| object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
     let checks = store.list(&resources::MACHINEHEALTHCHECKS);
     let checks = checks.iter().filter(|check| check["metadata"]["annotations"].get("cluster.x-k8s.io/paused").is_some());

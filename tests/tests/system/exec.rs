@@ -66,7 +66,7 @@ fn start() -> Result<(Sim, Arc<Shell>)> {
     Ok((sim, shell))
 }
 
-async fn speaks(cluster: &Cluster) -> Result<()> {
+async fn assert_exec_works(cluster: &Cluster) -> Result<()> {
     let done = |stdout: &str, stderr: &str, code| Ended { stdout: stdout.into(), stderr: stderr.into(), code };
     assert_eq!(cluster.exec(&exec(&HELLO)).await?, done("\"one\"/main a b;c&d=é\n", "", 0));
     assert_eq!(cluster.exec(&exec(&["fail"])).await?, done("some\n", "no such server\n", 7));
@@ -78,11 +78,11 @@ async fn speaks(cluster: &Cluster) -> Result<()> {
 async fn a_command_is_run_and_heard_to_its_end() -> Result<()> {
     let (sim, _) = start()?;
     let memory = kube::Client::new(sim.service(), "default");
-    speaks(&Cluster::from_client(memory, Settings::default()).await?).await?;
+    assert_exec_works(&Cluster::from_client(memory, Settings::default()).await?).await?;
     let dir = tempfile::tempdir()?;
     let server = sim.serve(dir.path(), 0).await?;
     let connection = Connection { kubeconfig: Some(server.kubeconfig().to_owned()), context: None };
-    speaks(&Cluster::connect_with(&connection, Settings::default()).await?).await?;
+    assert_exec_works(&Cluster::connect_with(&connection, Settings::default()).await?).await?;
     let written: Vec<_> = sim.audit().records().into_iter().filter(|line| line.path.contains("/exec?")).collect();
     assert_eq!(written.len(), 4);
     assert!(written.iter().all(|line| line.verb == "create" && line.code == 101), "{written:?}");

@@ -17,18 +17,18 @@ use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 /// How soon a fact must be told.
 const SOON: TimeDelta = TimeDelta::seconds(60);
 /// How long a scenario may take to show its fact.
-const PATIENCE: Duration = Duration::from_secs(12 * 3600);
+const TIMEOUT: Duration = Duration::from_secs(12 * 3600);
 
-type Told = Arc<Mutex<Vec<(DateTime<Utc>, String)>>>;
+type ProgressLog = Arc<Mutex<Vec<(DateTime<Utc>, String)>>>;
 
-struct Bench {
+struct Harness {
     sim: Sim,
     clock: Arc<dyn Clock>,
     cluster: Arc<Cluster>,
-    told: Told,
+    reported: ProgressLog,
 }
 
-impl Bench {
+impl Harness {
     async fn new(world: Vec<WorldFault>) -> Self {
         let epoch = Utc.with_ymd_and_hms(2026, 3, 2, 6, 0, 0).unwrap();
         let scenario = Scenario { world, ..Scenario::calm() };
@@ -38,12 +38,12 @@ impl Bench {
         let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from(epoch)));
         let client = kube::Client::new(sim.service(), "default");
         let cluster = Arc::new(Cluster::from_client(client, Settings::simulated(clock.clone())).await.unwrap());
-        Self { sim, clock, cluster, told: Told::default() }
+        Self { sim, clock, cluster, reported: ProgressLog::default() }
     }
 
     fn context(&self) -> ActivityContext<Cluster> {
-        let (told, clock) = (self.told.clone(), self.clock.clone());
-        let note = move |text: String| told.lock().unwrap().push((clock.now().to_datetime(), text));
+        let (reported, clock) = (self.reported.clone(), self.clock.clone());
+        let note = move |text: String| reported.lock().unwrap().push((clock.now().to_datetime(), text));
         let attempt = Attempt { run: RunId::from_bytes([7; 16]), command: CommandId(0), number: 1 };
         ActivityContext::new(self.cluster.clone(), attempt, self.clock.clone(), Arc::new(note))
     }
@@ -53,11 +53,11 @@ impl Bench {
         &self,
         wait: A,
         fact: &dyn Fn(&Sim) -> bool,
-        says: &str,
+        expected: &str,
     ) -> (DateTime<Utc>, DateTime<Utc>) {
         let running = async {
             if let Err(error) = wait.run(self.context()).await {
-                self.told.lock().unwrap().push((self.clock.now().to_datetime(), error.message));
+                self.reported.lock().unwrap().push((self.clock.now().to_datetime(), error.message));
             }
             std::future::pending::<()>().await;
         };
@@ -65,29 +65,29 @@ impl Bench {
             let mut since = None;
             loop {
                 since = since.or_else(|| fact(&self.sim).then(|| self.clock.now().to_datetime()));
-                let said = self.told.lock().unwrap().iter().find(|(_, text)| text.contains(says)).map(|(at, _)| *at);
-                if let (Some(since), Some(said)) = (since, said) {
-                    return (since, said);
+                let output = self.reported.lock().unwrap().iter().find(|(_, text)| text.contains(expected)).map(|(at, _)| *at);
+                if let (Some(since), Some(output)) = (since, output) {
+                    return (since, output);
                 }
                 tokio::time::sleep(Duration::from_secs(5)).await;
             }
         };
         tokio::select! {
             () = running => unreachable!("it is pending"),
-            times = tokio::time::timeout(PATIENCE, looking) => times.unwrap_or_else(|_| {
-                let told = self.told.lock().unwrap();
-                let tail: Vec<String> = told.iter().rev().take(8).map(|(at, text)| format!("{at} {text}")).collect();
-                panic!("{says:?} was never told, or is no fact; last told:\n{}", tail.join("\n"))
+            times = tokio::time::timeout(TIMEOUT, looking) => times.unwrap_or_else(|_| {
+                let reported = self.reported.lock().unwrap();
+                let tail: Vec<String> = reported.iter().rev().take(8).map(|(at, text)| format!("{at} {text}")).collect();
+                panic!("{expected:?} was never told, or is no fact; last told:\n{}", tail.join("\n"))
             }),
         }
     }
 }
 
-fn check_times((visible, told): (DateTime<Utc>, DateTime<Utc>), says: &str) {
-    let late = told - visible;
-    assert!(late <= SOON, "{says:?} was visible at {visible} and told at {told}");
+fn check_times((visible, reported): (DateTime<Utc>, DateTime<Utc>), expected: &str) {
+    let late = reported - visible;
+    assert!(late <= SOON, "{expected:?} was visible at {visible} and told at {reported}");
     // Told much before it is a fact would be a guess.
-    assert!(late >= TimeDelta::seconds(-10), "{says:?} was told at {told}, before it was visible at {visible}");
+    assert!(late >= TimeDelta::seconds(-10), "{expected:?} was told at {reported}, before it was visible at {visible}");
 }
 
 fn paused(scenario: impl Future<Output = ()>) {
@@ -96,31 +96,31 @@ fn paused(scenario: impl Future<Output = ()>) {
 }
 
 /// A pool that rolls out because a machine config was added, while something else goes wrong.
-fn rolling(faults: &[WorldFault], fact: impl Fn(&Sim) -> bool, says: &str) {
+fn rolling(faults: &[WorldFault], fact: impl Fn(&Sim) -> bool, expected: &str) {
     paused(async {
         let mut world = vec![WorldFault::MachineConfigAdded { when: after(2.0), pool: "worker".into() }];
         world.extend_from_slice(faults);
-        let bench = Bench::new(world).await;
-        let was = bench.sim.store().get(&MACHINECONFIGPOOLS, None, "worker").unwrap();
+        let harness = Harness::new(world).await;
+        let was = harness.sim.store().get(&MACHINECONFIGPOOLS, None, "worker").unwrap();
         let was = was["spec"]["configuration"]["name"].as_str().unwrap().into();
-        check_times(bench.watch(AwaitPool { pool: "worker".into(), was: Some(was) }, &fact, says).await, says);
+        check_times(harness.watch(AwaitPool { pool: "worker".into(), was: Some(was) }, &fact, expected).await, expected);
     });
 }
 
 /// A control plane that is updated while something goes wrong.
-fn updating(fault: WorldFault, fact: impl Fn(&Sim) -> bool, says: &str) {
+fn updating(fault: WorldFault, fact: impl Fn(&Sim) -> bool, expected: &str) {
     paused(async {
-        let bench = Bench::new(vec![fault]).await;
-        let document = bench.sim.update_document("eus-4.18");
+        let harness = Harness::new(vec![fault]).await;
+        let document = harness.sim.update_document("eus-4.18");
         let nodes = document["nodes"].as_array().unwrap();
         let node =
             nodes.iter().find(|node| node["version"].as_str().is_some_and(|version| version.starts_with("4.17."))).unwrap();
         let version = node["version"].as_str().unwrap().parse().unwrap();
         let release = Release { version, image: node["payload"].as_str().unwrap().to_owned() };
-        let seen = ReadUpdateState {}.run(bench.context()).await.unwrap();
+        let seen = ReadUpdateState {}.run(harness.context()).await.unwrap();
         let request = RequestUpdate { release: release.clone(), seen, accepted_risks: Vec::new() };
-        request.run(bench.context()).await.unwrap();
-        check_times(bench.watch(AwaitControlPlane { release }, &fact, says).await, says);
+        request.run(harness.context()).await.unwrap();
+        check_times(harness.watch(AwaitControlPlane { release }, &fact, expected).await, expected);
     });
 }
 
@@ -244,13 +244,13 @@ fn an_update_that_stands_still() {
     let still = |sim: &Sim| {
         let version = sim.store().get(&CLUSTERVERSIONS, None, "version").unwrap();
         let conditions = version["status"]["conditions"].as_array().unwrap();
-        let told = conditions.iter().find(|condition| condition["type"] == "Progressing" && condition["status"] == "True");
+        let reported = conditions.iter().find(|condition| condition["type"] == "Progressing" && condition["status"] == "True");
         let operators = sim.store().list(&CLUSTEROPERATORS);
         let versions: Vec<String> = operators.iter().map(|operator| operator["status"]["versions"].to_string()).collect();
-        let told = format!("{} {versions:?}", told.map(|told| told["message"].to_string()).unwrap_or_default());
+        let reported = format!("{} {versions:?}", reported.map(|reported| reported["message"].to_string()).unwrap_or_default());
         let mut last = last.borrow_mut();
-        if last.0 != told {
-            **last = (told, sim.clock().now());
+        if last.0 != reported {
+            **last = (reported, sim.clock().now());
         }
         sim.clock().now() - last.1 >= TimeDelta::minutes(40)
     };

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use windlass_engine::{Event, Record};
 use windlass_sim::shape::{CcoMode, CniPlugin, CredentialsShape};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{Ending, Stage, on_paused_time};
+use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
 /// A Friday at noon.
 fn friday() -> DateTime<Utc> {
@@ -29,11 +29,12 @@ fn terms() -> Value {
 /// Starts a run on Friday with all gates approved, and gives the writes that it made before Sunday.
 fn early_writes(workflow: &'static str, input: &Value, approvals: &[&str], shape: ClusterShape) -> Vec<String> {
     on_paused_time(async {
-        let stage = Stage::beginning_at(friday(), workflow, shape, Scenario::default());
+        let test_cluster = TestCluster::beginning_at(friday(), workflow, shape, Scenario::default());
         let approvals: Vec<String> = approvals.iter().map(|gate| (*gate).to_owned()).collect();
-        stage.start(input, &approvals, None, None).await.expect("the stage works");
-        assert_eq!(stage.ending(), Ending::Completed, "{workflow}: {}", stage.last_failure());
-        let writes = stage.sim.audit().records().into_iter().filter(|write| !write.path.contains("selfsubjectaccessreview"));
+        test_cluster.start(input, &approvals, None, None).await.expect("the stage works");
+        assert_eq!(test_cluster.ending(), RunOutcome::Completed, "{workflow}: {}", test_cluster.last_failure());
+        let writes =
+            test_cluster.sim.audit().records().into_iter().filter(|write| !write.path.contains("selfsubjectaccessreview"));
         let early = writes.filter(|write| write.at < sunday());
         early.map(|write| format!("{workflow}: {} {} at {}", write.verb, write.path, write.at)).collect()
     })
@@ -69,12 +70,12 @@ fn people_are_asked_before_the_window_and_the_plan_shows_the_wait() {
         // Credentials that a person keeps are prepared for each minor release.
         let credentials = CredentialsShape { mode: CcoMode::Manual, root_secret: false, ..CredentialsShape::default() };
         let shape = ClusterShape { credentials, ..ClusterShape::default() };
-        let stage = Stage::beginning_at(friday(), "eus-update", shape, Scenario::default());
+        let test_cluster = TestCluster::beginning_at(friday(), "eus-update", shape, Scenario::default());
         let mut input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": terms()});
         // One hop fits a night, not two.
         input["terms"]["windows"]["slots"][0]["until"] = json!("24:00");
         tokio::time::sleep(std::time::Duration::from_secs(120)).await;
-        let plan = stage.plan(&input).await.expect("there is a plan");
+        let plan = test_cluster.plan(&input).await.expect("there is a plan");
         let waiting = "wait for the window to update the control plane to 4.17.11";
         let long = plan.steps.iter().find(|step| step.p50_seconds > 3600).map(|step| step.summary.as_str());
         assert_eq!(long, Some(waiting), "the first step that takes time");
@@ -82,8 +83,8 @@ fn people_are_asked_before_the_window_and_the_plan_shows_the_wait() {
         assert!(place(waiting) < place("pause pool infra") && place("pause pool infra").is_some());
         let paused = plan.warnings.iter().find(|line| line.starts_with("pools stay paused for up to"));
         assert!(paused.is_some(), "{:?}", plan.warnings);
-        stage.start(&input, &[], None, None).await.expect("the stage works");
-        assert_eq!(stage.ending(), Ending::AtGates(vec!["credentials-hop-1".to_owned()]));
-        assert!(opened_at(&stage.history(), "credentials-hop-1") < Some(sunday()));
+        test_cluster.start(&input, &[], None, None).await.expect("the stage works");
+        assert_eq!(test_cluster.ending(), RunOutcome::AtGates(vec!["credentials-hop-1".to_owned()]));
+        assert!(opened_at(&test_cluster.history(), "credentials-hop-1") < Some(sunday()));
     });
 }

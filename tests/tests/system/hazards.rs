@@ -21,7 +21,7 @@ use windlass_sim::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, MACHINEC
 use windlass_sim::{ClusterShape, Sim, SimClock};
 
 /// What sees a hazard.
-enum Sight {
+enum Detector {
     /// A check of the preflight, which at least warns; its id and a part of its evidence.
     Check(&'static str, &'static str),
     /// The way to the release cannot be found, and this is a part of the reason.
@@ -32,10 +32,10 @@ enum Sight {
     Words(&'static [&'static str], fn(&Sim) -> bool),
 }
 
-use Sight::{Check, NoWay, Way, Words};
+use Detector::{Check, NoWay, Way, Words};
 
 /// What sees each.
-const TABLE: &[(u8, Sight)] = &[
+const TABLE: &[(u8, Detector)] = &[
     (1, Words(&["node worker-0 does not drain", "PDB legacy/till-worker-0"], |sim| drains(sim, "worker-0"))),
     (2, Check("budgets", "image-registry-extra")),
     (3, Check("nodes", "worker-1")),
@@ -56,7 +56,7 @@ const TABLE: &[(u8, Sight)] = &[
         }),
     ),
     (15, Words(&["node worker-0", "legacy/ledger-worker-0"], |sim| is_overdue(sim, "ledger-worker-0"))),
-    (18, Words(&["node worker-0 was uncordoned during its drain"], |sim| is_let_go(sim, "worker-0"))),
+    (18, Words(&["node worker-0 was uncordoned during its drain"], |sim| is_uncordoned(sim, "worker-0"))),
     (19, Check("removed-apis", "nightly")),
     (20, Check("upgradeable", "IncompatibleOperatorsInstalled")),
     (21, NoWay("there is no update path")),
@@ -78,15 +78,15 @@ fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
     object["status"]["conditions"].as_array()?.iter().find(|condition| condition["type"] == kind)
 }
 
-fn any(sim: &Sim, resource: &ResourceType, judge: fn(&Value) -> bool) -> bool {
-    sim.store().list(resource).iter().any(|object| judge(object))
+fn any(sim: &Sim, resource: &ResourceType, verify: fn(&Value) -> bool) -> bool {
+    sim.store().list(resource).iter().any(|object| verify(object))
 }
 
 fn drains(sim: &Sim, node: &str) -> bool {
     let Some(node) = sim.store().get(&NODES, None, node) else { return false };
     let annotation = |key: &str| node["metadata"]["annotations"][format!("machineconfiguration.openshift.io/{key}")].clone();
-    let wished = annotation("desiredDrain");
-    wished.as_str().is_some_and(|wished| wished.starts_with("drain-")) && wished != annotation("lastAppliedDrain")
+    let requested = annotation("desiredDrain");
+    requested.as_str().is_some_and(|requested| requested.starts_with("drain-")) && requested != annotation("lastAppliedDrain")
 }
 
 fn rebooted(sim: &Sim, node: &str, times: usize) -> bool {
@@ -116,13 +116,14 @@ fn is_overdue(sim: &Sim, prefix: &str) -> bool {
 /// Whether an operator has been degraded for five minutes, which is when it is no passing matter.
 fn is_degraded_long(sim: &Sim, operator: &str) -> bool {
     let operator = sim.store().get(&CLUSTEROPERATORS, None, operator);
-    let degraded = operator.as_ref().and_then(|operator| condition(operator, "Degraded")).filter(|said| said["status"] == "True");
-    let since = degraded.and_then(|said| DateTime::parse_from_rfc3339(said["lastTransitionTime"].as_str()?).ok());
+    let degraded =
+        operator.as_ref().and_then(|operator| condition(operator, "Degraded")).filter(|output| output["status"] == "True");
+    let since = degraded.and_then(|output| DateTime::parse_from_rfc3339(output["lastTransitionTime"].as_str()?).ok());
     since.is_some_and(|since| sim.clock().now() - since.to_utc() > TimeDelta::minutes(5))
 }
 
 /// Whether a node whose drain has begun to empty it is open to pods.
-fn is_let_go(sim: &Sim, node: &str) -> bool {
+fn is_uncordoned(sim: &Sim, node: &str) -> bool {
     let open = sim.store().get(&NODES, None, node).is_some_and(|node| node["spec"]["unschedulable"] != true);
     let applications = |pod: &Value| {
         pod["spec"]["nodeName"] == node && pod["metadata"]["namespace"].as_str().is_some_and(|ns| ns.starts_with("shop-"))
@@ -133,32 +134,32 @@ fn is_let_go(sim: &Sim, node: &str) -> bool {
 
 fn version_says(sim: &Sim, kind: &str, status: &str) -> bool {
     let version = sim.store().get(&CLUSTERVERSIONS, None, "version");
-    version.is_some_and(|version| condition(&version, kind).is_some_and(|said| said["status"] == status))
+    version.is_some_and(|version| condition(&version, kind).is_some_and(|output| output["status"] == status))
 }
 
 fn version_waits(sim: &Sim, part: &str) -> bool {
     let version = sim.store().get(&CLUSTERVERSIONS, None, "version");
-    let said = version.as_ref().and_then(|version| condition(version, "Progressing"));
-    said.and_then(|said| said["message"].as_str()).is_some_and(|message| message.contains(part))
+    let output = version.as_ref().and_then(|version| condition(version, "Progressing"));
+    output.and_then(|output| output["message"].as_str()).is_some_and(|message| message.contains(part))
 }
 
 /// How long trouble that is there from the start has been so when the preflight looks.
 const SETTLING: Duration = Duration::from_secs(300);
 /// How often the cluster is looked at for something to see.
-const GLANCE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long after that the words may come.
 const SOON: Duration = Duration::from_secs(60);
 /// By then every hazard has shown.
 const LONG_ENOUGH: Duration = Duration::from_secs(16 * 3600);
 
 /// A simulated cluster with one hazard, and everything that is needed to work on it.
-struct Scene {
+struct Harness {
     sim: Arc<Sim>,
     cluster: Arc<Cluster>,
     clock: Arc<dyn Clock>,
 }
 
-impl Scene {
+impl Harness {
     async fn set(hazard: &Hazard) -> Self {
         let mut shape = ClusterShape::default();
         (hazard.apply)(&mut shape);
@@ -179,7 +180,7 @@ impl Scene {
     }
 
     /// Drives an update until the words were said, and says how long after there was something to see; else what was said instead.
-    async fn hear(&self, parts: &[&str], visible: fn(&Sim) -> bool) -> Result<Duration, String> {
+    async fn time_to_report(&self, parts: &[&str], visible: fn(&Sim) -> bool) -> Result<Duration, String> {
         let registry = windlass_workflows::register(Registry::new(), &self.cluster);
         let options = WorkerOptions { until: Until::Ended, ..WorkerOptions::default() };
         let revision = registry.revision("eus-update").expect("the workflow is registered");
@@ -199,19 +200,19 @@ impl Scene {
             plan: None,
         };
         let run = RunId::new(self.clock.now(), [7; 10]);
-        let told = handle.send(Request { run, by: "tester".to_owned(), reason: None, what }).await;
-        told.expect("a worker").expect("a run");
+        let reported = handle.send(Request { run, by: "tester".to_owned(), reason: None, what }).await;
+        reported.expect("a worker").expect("a run");
         let glances = async {
             while !visible(&self.sim) {
-                self.clock.sleep_until(self.clock.now().plus(GLANCE)).await;
+                self.clock.sleep_until(self.clock.now().plus(POLL_INTERVAL)).await;
             }
             self.clock.now()
         };
         tokio::pin!(glances);
         let deadline = self.clock.now().plus(LONG_ENOUGH);
-        let (mut said, mut shown) = (String::new(), None);
+        let (mut output, mut shown) = (String::new(), None);
         loop {
-            let stands = parts.iter().all(|part| said.contains(part));
+            let stands = parts.iter().all(|part| output.contains(part));
             if let (Some(shown), true) = (shown, stands) {
                 working.abort();
                 return Ok(self.clock.now().since(shown));
@@ -220,7 +221,7 @@ impl Scene {
                 biased;
                 at = &mut glances, if shown.is_none() => shown = Some(at),
                 update = updates.recv() => match update {
-                    Ok(Update::Progress(progress)) => said = progress.text,
+                    Ok(Update::Progress(progress)) => output = progress.text,
                     Ok(Update::Recorded(record)) if !record.event.ends_run() => {}
                     Ok(Update::Status { .. }) => {}
                     Ok(Update::Recorded(_)) | Err(_) => break,
@@ -229,34 +230,34 @@ impl Scene {
             }
         }
         working.abort();
-        Err(format!("{}; at the end it says: {said}", if shown.is_some() { "not said" } else { "there was nothing to see" }))
+        Err(format!("{}; at the end it says: {output}", if shown.is_some() { "not said" } else { "there was nothing to see" }))
     }
 }
 
 /// What is wrong with what sees a hazard; nothing if it is seen.
-async fn miss(hazard: &Hazard, sight: &Sight) -> Option<String> {
-    let scene = Scene::set(hazard).await;
+async fn detection_failure(hazard: &Hazard, sight: &Detector) -> Option<String> {
+    let harness = Harness::set(hazard).await;
     let preflight = json!({ "target": "4.18", "pause_days": 14 });
     let way = json!({ "channel": "eus-4.18", "target": "4.18" });
     match sight {
         Check(id, part) => {
-            let report = scene.look::<Preflight>(preflight).await.expect("a preflight");
+            let report = harness.look::<Preflight>(preflight).await.expect("a preflight");
             let Some(check) = report.checks.iter().find(|check| check.id == *id) else { return Some(format!("no check {id}")) };
             let evidence = check.evidence.join("; ");
             let seen = check.verdict >= CheckVerdict::Warn && evidence.contains(part);
             (!seen).then(|| format!("{id} says {}: {evidence}", check.verdict))
         }
-        NoWay(part) => match scene.look::<ResolvePath>(way).await {
+        NoWay(part) => match harness.look::<ResolvePath>(way).await {
             Ok(path) => Some(format!("there is a way: {path:?}")),
             Err(error) => (!error.message.contains(part)).then_some(error.message),
         },
         Way(versions) => {
-            let path = scene.look::<ResolvePath>(way).await.expect("a way");
+            let path = harness.look::<ResolvePath>(way).await.expect("a way");
             let taken: Vec<String> =
                 path.hops.iter().filter_map(|hop| hop.release.as_ref()).map(|release| release.version.to_string()).collect();
             (taken != *versions).then(|| taken.join(", "))
         }
-        Words(parts, visible) => match scene.hear(parts, *visible).await {
+        Words(parts, visible) => match harness.time_to_report(parts, *visible).await {
             Ok(after) => (after > SOON).then(|| format!("said only {} s later", after.as_secs())),
             Err(instead) => Some(instead),
         },
@@ -274,7 +275,7 @@ fn every_hazard_is_seen() {
     for (number, sight) in TABLE {
         let hazard = hazards::numbered(*number).expect("a hazard of that number");
         on_paused_time(async {
-            if let Some(why) = miss(hazard, sight).await {
+            if let Some(why) = detection_failure(hazard, sight).await {
                 missed.push(format!("F{number} ({}): {why}", hazard.title));
             }
         });
@@ -288,7 +289,7 @@ fn nothing_is_seen_where_nothing_is_wrong() {
     // No cluster keeps a record of its backups (F33), so each is warned.
     for (number, sight) in TABLE.iter().filter(|(number, sight)| *number != 33 && matches!(sight, Check(..) | NoWay(_))) {
         on_paused_time(async {
-            assert!(miss(&calm, sight).await.is_some(), "what sees F{number} sees it on a sound cluster, too");
+            assert!(detection_failure(&calm, sight).await.is_some(), "what sees F{number} sees it on a sound cluster, too");
         });
     }
 }

@@ -7,7 +7,7 @@ use windlass_sim::shape::CniPlugin;
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{NODENETWORKCONFIGURATIONPOLICIES as POLICIES, NODES};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{Around, Ending, Proof, Stage, crash_at_every_append, lose_every_reply, on_paused_time};
+use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, crash_at_every_append, lose_every_reply, on_paused_time};
 
 const GATES: [&str; 4] = ["delete-host-policies", "etcd-backup", "prepare-nodes", "switch-network"];
 
@@ -31,37 +31,37 @@ fn shape() -> ClusterShape {
     shape
 }
 
-fn names(stage: &Stage) -> Vec<String> {
-    let policies = stage.sim.store().list(&POLICIES);
+fn names(cluster: &TestCluster) -> Vec<String> {
+    let policies = cluster.sim.store().list(&POLICIES);
     policies.iter().filter_map(|policy| policy["metadata"]["name"].as_str().map(str::to_owned)).collect()
 }
 
-fn migrated(stage: &Stage) {
-    assert_eq!(names(stage), ["storage-net"]);
-    for node in stage.sim.store().list(&NODES) {
+fn assert_migrated(cluster: &TestCluster) {
+    assert_eq!(names(cluster), ["storage-net"]);
+    for node in cluster.sim.store().list(&NODES) {
         let ready = |condition: &Value| condition["type"] == "Ready" && condition["status"] == "True";
         assert!(node["status"]["conditions"].as_array().is_some_and(|all| all.iter().any(ready)), "{}", node["metadata"]["name"]);
     }
-    assert!(stage.sim.reboot_counts().values().all(|times| *times == 2), "{:?}", stage.sim.reboot_counts());
+    assert!(cluster.sim.reboot_counts().values().all(|times| *times == 2), "{:?}", cluster.sim.reboot_counts());
 }
 
 /// Seen to fail with the gate left out, and with every policy taken for one that is in the way.
 #[test]
 fn a_policy_that_holds_the_default_route_is_deleted_at_a_gate_and_its_copy_makes_it_again() {
     on_paused_time(async {
-        let stage = Stage::new("sdn-to-ovn", shape(), Scenario::default());
-        stage
+        let cluster = TestCluster::new("sdn-to-ovn", shape(), Scenario::default());
+        cluster
             .start(&json!({}), &GATES[1..].iter().map(ToString::to_string).collect::<Vec<_>>(), None, None)
             .await
             .expect("it works");
-        assert_eq!(stage.ending(), Ending::AtGates(vec![GATES[0].to_owned()]));
-        assert!(stage.effects().is_empty() && names(&stage).len() == 2, "{:?}", stage.effects());
-        let question = stage.question(GATES[0]);
+        assert_eq!(cluster.ending(), RunOutcome::AtGates(vec![GATES[0].to_owned()]));
+        assert!(cluster.effects().is_empty() && names(&cluster).len() == 2, "{:?}", cluster.effects());
+        let question = cluster.gate_text(GATES[0]);
         assert!(question.contains("bond0-static: it configures bond0") && !question.contains("storage-net"), "{question}");
-        stage.approve(GATES[0]).await.expect("an open gate");
-        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-        migrated(&stage);
-        let result = format!("{:?}", stage.state().expect("it is there").ended);
+        cluster.approve(GATES[0]).await.expect("an open gate");
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        assert_migrated(&cluster);
+        let result = format!("{:?}", cluster.state().expect("it is there").ended);
         let path =
             result.split('`').find_map(|part| part.strip_prefix("oc create -f ")).expect("the command that makes it again");
         let copy: Value = serde_json::from_str(&std::fs::read_to_string(path).expect("the copy is there")).expect("it is JSON");
@@ -75,17 +75,17 @@ fn a_policy_that_holds_the_default_route_is_deleted_at_a_gate_and_its_copy_makes
 #[test]
 fn another_policy_of_the_name_is_left_alone_and_told() {
     on_paused_time(async {
-        let stage = Stage::new("sdn-to-ovn", shape(), Scenario::default());
-        stage.start(&json!({}), &["etcd-backup".to_owned()], None, None).await.expect("it works");
-        let store = stage.sim.store();
+        let cluster = TestCluster::new("sdn-to-ovn", shape(), Scenario::default());
+        cluster.start(&json!({}), &["etcd-backup".to_owned()], None, None).await.expect("it works");
+        let store = cluster.sim.store();
         store.delete(&POLICIES, None, "bond0-static", &Preconditions::default()).expect("it is there");
         store.create(&POLICIES, policy("bond0-static", "eno5", "ethernet")).expect("it is gone");
         for gate in GATES.into_iter().filter(|gate| *gate != "etcd-backup") {
-            stage.approve(gate).await.expect("an open gate");
+            cluster.approve(gate).await.expect("an open gate");
         }
-        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-        assert_eq!(names(&stage), ["bond0-static", "storage-net"]);
-        let result = format!("{:?}", stage.state().expect("it is there").ended);
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        assert_eq!(names(&cluster), ["bond0-static", "storage-net"]);
+        let result = format!("{:?}", cluster.state().expect("it is there").ended);
         assert!(result.contains("policy bond0-static was replaced in the meantime and left alone"), "{result}");
     });
 }
@@ -93,11 +93,11 @@ fn another_policy_of_the_name_is_left_alone_and_told() {
 #[test]
 fn who_rejects_the_deletion_ends_the_run_with_nothing_changed() {
     on_paused_time(async {
-        let stage = Stage::new("sdn-to-ovn", shape(), Scenario::default());
-        stage.start(&json!({}), &["etcd-backup".to_owned()], None, None).await.expect("it works");
-        stage.send(Action::Reject { gate: GATES[0].to_owned() }).expect("a journal").expect("an open gate");
-        stage.resume(None).await.expect("it works");
-        assert!(matches!(stage.ending(), Ending::Failed(_)) && stage.effects().is_empty(), "{:?}", stage.effects());
+        let cluster = TestCluster::new("sdn-to-ovn", shape(), Scenario::default());
+        cluster.start(&json!({}), &["etcd-backup".to_owned()], None, None).await.expect("it works");
+        cluster.send(Action::Reject { gate: GATES[0].to_owned() }).expect("a journal").expect("an open gate");
+        cluster.resume(None).await.expect("it works");
+        assert!(matches!(cluster.ending(), RunOutcome::Failed(_)) && cluster.effects().is_empty(), "{:?}", cluster.effects());
     });
 }
 
@@ -108,10 +108,10 @@ fn deleting_policies_survives_crashes_and_lost_replies() {
         input: json!({}),
         approvals: GATES.map(str::to_owned).to_vec(),
         shape: shape(),
-        around: Around {
-            after: |stage| async { migrated(stage) }.boxed_local(),
+        hooks: Hooks {
+            after: |cluster| async { assert_migrated(cluster) }.boxed_local(),
             effect: |effect| (!effect.contains("/exec?")).then(|| effect.to_owned()),
-            ..Around::default()
+            ..Hooks::default()
         },
     };
     crash_at_every_append(&proof);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use windlass_engine::Record;
 use windlass_sim::Rng;
-use windlass_tests::{Rig, kill_after, seeds};
+use windlass_tests::{CliHarness, kill_after, seeds};
 
 /// Few enough for every run of the tests.
 const TRIALS: u64 = 5;
@@ -15,7 +15,7 @@ const TRIALS: u64 = 5;
 const SPEED: f64 = 5_000.0;
 
 /// Kills in one trial at the most.
-const MOST_KILLS: u64 = 4;
+const MAX_KILLS: u64 = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_worker_resumes_and_nothing_is_doubled_or_lost() {
@@ -25,19 +25,19 @@ async fn a_killed_worker_resumes_and_nothing_is_doubled_or_lost() {
 }
 
 async fn trial(seed: u64) {
-    let rig = Rig::new(seed, SPEED).await;
+    let harness = CliHarness::new(seed, SPEED).await;
     let mut rng = Rng::new(seed);
     let mut known: Vec<Record> = Vec::new();
-    let kills = 1 + rng.range(0..MOST_KILLS);
+    let kills = 1 + rng.range(0..MAX_KILLS);
     for _ in 0..kills {
-        let worker = rig.command().spawn().expect("the command starts");
+        let worker = harness.command().spawn().expect("the command starts");
         // Most of the run's commits fall into its first moments, so early kills are the likelier ones.
-        let patience = Duration::from_millis(rng.range(1..400) * rng.range(1..8));
-        kill_after(worker, patience).await;
-        let now = rig.records();
+        let timeout = Duration::from_millis(rng.range(1..400) * rng.range(1..8));
+        kill_after(worker, timeout).await;
+        let now = harness.records();
         assert!(now.starts_with(&known), "WINDLASS_SEED={seed}: an event that was on record is gone");
         known = now;
     }
-    rig.finish(&format!("WINDLASS_SEED={seed}, after {kills} kills")).await;
-    rig.judge(&format!("WINDLASS_SEED={seed}, after {kills} kills"), &known);
+    harness.finish(&format!("WINDLASS_SEED={seed}, after {kills} kills")).await;
+    harness.verify(&format!("WINDLASS_SEED={seed}, after {kills} kills"), &known);
 }

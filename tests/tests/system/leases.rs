@@ -18,15 +18,15 @@ use windlass_engine::{ActivityError, Clock, Event, Registry, RunId, Timestamp, U
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::store::resources::{LEASES, MACHINECONFIGPOOLS};
 use windlass_sim::{ClusterShape, FaultScript, Rng, Scenario, Sim, SimClock};
-use windlass_tests::{Ending, Stage, seeds};
+use windlass_tests::{RunOutcome, TestCluster, seeds};
 
 /// The cluster's time on a machine whose clock goes wrong.
-struct Skewed {
+struct SkewedClock {
     clock: SimClock,
     ahead: TimeDelta,
 }
 
-impl Clock for Skewed {
+impl Clock for SkewedClock {
     fn now(&self) -> Timestamp {
         (self.clock.now() + self.ahead).into()
     }
@@ -36,7 +36,7 @@ impl Clock for Skewed {
     }
 }
 
-type Surprise = Box<dyn FnOnce() + Send>;
+type Interference = Box<dyn FnOnce() + Send>;
 
 /// One laptop: a connection of its own that can break, a clock of its own, a journal.
 struct Laptop {
@@ -44,12 +44,12 @@ struct Laptop {
     claim: Claim,
     offline: Arc<AtomicBool>,
     /// Happens when the next look at the lease has been answered, before the laptop has read the answer.
-    surprise: Arc<Mutex<Option<Surprise>>>,
+    surprise: Arc<Mutex<Option<Interference>>>,
 }
 
 impl Laptop {
     async fn new(sim: &Sim, who: &str, skew_hours: i64) -> Self {
-        let (offline, surprise) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(None::<Surprise>)));
+        let (offline, surprise) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(None::<Interference>)));
         let (switch, hook, service) = (offline.clone(), surprise.clone(), sim.service());
         let network = tower::service_fn(move |request: http::Request<kube::client::Body>| {
             let (switch, hook, service) = (switch.clone(), hook.clone(), service.clone());
@@ -66,7 +66,7 @@ impl Laptop {
                 answer
             }
         });
-        let clock = Skewed { clock: sim.clock().clone(), ahead: TimeDelta::hours(skew_hours) };
+        let clock = SkewedClock { clock: sim.clock().clone(), ahead: TimeDelta::hours(skew_hours) };
         let settings = Settings::simulated(Arc::new(clock));
         let client = kube::Client::new(network, "default");
         let cluster = Arc::new(Cluster::from_client(client, settings).await.expect("the cluster is there"));
@@ -102,7 +102,7 @@ async fn write(cluster: &Cluster, note: &str) -> Result<(), ActivityError> {
     Ok(cluster.patch::<MachineConfigPool>(None, "worker", &patch).await.map(drop)?)
 }
 
-fn calm() -> Sim {
+fn healthy_sim() -> Sim {
     let epoch = DateTime::from_timestamp(1_772_431_200, 0).expect("a time");
     Sim::start(ClusterShape::default(), Scenario::calm(), SimClock::new(epoch, 1.0)).expect("the shape can be built")
 }
@@ -141,9 +141,9 @@ fn sleep(seconds: u64) -> tokio::time::Sleep {
 async fn a_second_worker_is_refused_while_the_first_lives_and_not_for_longer() {
     for (of_ana, of_bo) in [(0, 0), (-2, 0), (2, 0), (0, -2), (0, 2), (-2, 2), (2, -2)] {
         let what = format!("clocks {of_ana} h and {of_bo} h off");
-        let sim = calm();
+        let sim = healthy_sim();
         let (ana, bo) = (Laptop::new(&sim, "ana@laptop-1", of_ana).await, Laptop::new(&sim, "bo@laptop-2", of_bo).await);
-        let held = ana.start().await.expect("nobody holds it");
+        let held = ana.start().await.expect("it is free");
         assert_eq!(held.epoch(), 1);
         sleep(100).await;
         let error = bo.start().await.err().expect("ana lives");
@@ -170,9 +170,9 @@ async fn a_second_worker_is_refused_while_the_first_lives_and_not_for_longer() {
 /// Seen to fail with the look at the lease after the sending, and with the fence left out; so were five others here.
 #[tokio::test(start_paused = true)]
 async fn nothing_of_a_worker_that_was_ousted_reaches_the_cluster() {
-    let sim = calm();
+    let sim = healthy_sim();
     let (ana, bo) = (Laptop::new(&sim, "ana@laptop-1", 0).await, Laptop::new(&sim, "bo@laptop-2", 0).await);
-    let of_ana = ana.start().await.expect("nobody holds it");
+    let of_ana = ana.start().await.expect("it is free");
     ana.write("before").await.expect("it is ana's");
     seize(sim.store(), "laptop-2.1/journal-of-bo/s0");
     let error = ana.write("after").await.expect_err("it is no longer ana's");
@@ -191,9 +191,9 @@ async fn nothing_of_a_worker_that_was_ousted_reaches_the_cluster() {
 /// Seen to fail with the epoch left out of the comparison.
 #[tokio::test(start_paused = true)]
 async fn an_older_epoch_of_the_same_holder_is_refused() {
-    let sim = calm();
+    let sim = healthy_sim();
     let (first, second) = (Laptop::new(&sim, "ana@laptop-1", 0).await, Laptop::new(&sim, "ana@laptop-1", 0).await);
-    let of_first = first.start().await.expect("nobody holds it");
+    let of_first = first.start().await.expect("it is free");
     let of_second = second.start().await.expect("it is the same journal");
     assert_eq!((of_first.epoch(), of_second.epoch()), (1, 2));
     assert!(first.write("first").await.is_err());
@@ -204,9 +204,9 @@ async fn an_older_epoch_of_the_same_holder_is_refused() {
 /// Seen to fail with the takeover not waiting: the write landed after the new owner had begun.
 #[tokio::test(start_paused = true)]
 async fn a_takeover_waits_until_the_last_write_of_the_other_has_landed() {
-    let sim = calm();
+    let sim = healthy_sim();
     let (ana, bo) = (Laptop::new(&sim, "ana@laptop-1", 0).await, Laptop::new(&sim, "bo@laptop-2", 0).await);
-    let held = ana.start().await.expect("nobody holds it");
+    let held = ana.start().await.expect("it is free");
     let slow = Match { resource: Some(MACHINECONFIGPOOLS.qualified()), ..Match::default() };
     let once = FaultTrigger { times: Some(1), ..FaultTrigger::default() };
     sim.faults().add(FaultScript { api: vec![ApiFault { on: slow, when: once, effect: FaultEffect::Delay { seconds: 29.0 } }] });
@@ -225,9 +225,9 @@ async fn a_takeover_waits_until_the_last_write_of_the_other_has_landed() {
 /// Seen to fail with the time in which the API was away counted against the holder.
 #[tokio::test(start_paused = true)]
 async fn after_an_outage_for_both_exactly_one_goes_on() {
-    let sim = calm();
+    let sim = healthy_sim();
     let (ana, bo) = (Laptop::new(&sim, "ana@laptop-1", 0).await, Laptop::new(&sim, "bo@laptop-2", 0).await);
-    let held = ana.start().await.expect("nobody holds it");
+    let held = ana.start().await.expect("it is free");
     sleep(16).await;
     let cluster = (bo.cluster.clone(), bo.claim.clone());
     let taking = tokio::spawn(async move { lease::take(&cluster.0, &cluster.1, &Taking::Free, &[], &|_| ()).await });
@@ -250,13 +250,13 @@ async fn after_an_outage_for_both_exactly_one_goes_on() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lease_that_can_not_be_read_stops_writes_and_nothing_else() {
-    let sim = calm();
+    let sim = healthy_sim();
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
-    let held = ana.start().await.expect("nobody holds it");
+    let held = ana.start().await.expect("it is free");
     let looks = Match { resource: Some(LEASES.qualified()), ..Match::default() };
     let busy = FaultEffect::Status { code: 503, retry_after_seconds: None, applied: false };
     sim.faults().add(FaultScript { api: vec![ApiFault { on: looks, when: FaultTrigger::default(), effect: busy }] });
-    let error = ana.write("unknown").await.expect_err("nobody knows whose it is");
+    let error = ana.write("unknown").await.expect_err("its holder is unknown");
     assert_eq!((error.code.as_str(), error.kind), ("unreachable", windlass_engine::FailureKind::Transient), "{error}");
     assert!(ana.cluster.get::<MachineConfigPool>(None, "worker").await.is_ok(), "reads need no lease");
     sleep(200).await;
@@ -265,7 +265,7 @@ async fn a_lease_that_can_not_be_read_stops_writes_and_nothing_else() {
     assert!(held.lost().borrow().is_none());
     let empty = windlass_sim::store::Preconditions::default();
     sim.store().delete(&LEASES, Some("windlass"), "windlass", &empty).expect("it is there");
-    assert_eq!(ana.write("deleted").await.expect_err("nobody holds it").code, ActivityError::FENCED);
+    assert_eq!(ana.write("deleted").await.expect_err("it is free").code, ActivityError::FENCED);
     assert_eq!(notes(&sim), ["known"]);
 }
 
@@ -273,9 +273,9 @@ async fn a_lease_that_can_not_be_read_stops_writes_and_nothing_else() {
 #[tokio::test(start_paused = true)]
 async fn a_laptop_that_slept_between_look_and_write_looks_again() {
     for seized in [false, true] {
-        let sim = calm();
+        let sim = healthy_sim();
         let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
-        let held = ana.start().await.expect("nobody holds it");
+        let held = ana.start().await.expect("it is free");
         let (store, clock) = (sim.store().clone(), sim.clock().clone());
         ana.surprise(move || {
             // The answer is under way when the lid is closed. An hour later it is read.
@@ -293,10 +293,10 @@ async fn a_laptop_that_slept_between_look_and_write_looks_again() {
 /// Also long after, when others have held the lease and given it back. Seen to fail with the mark not looked at.
 #[tokio::test(start_paused = true)]
 async fn a_run_that_went_on_elsewhere_stays_there() {
-    let sim = calm();
+    let sim = healthy_sim();
     let [ana, bo, eve] = ["ana@laptop-1", "bo@laptop-2", "eve@laptop-3"];
     let (ana, bo, eve) = (Laptop::new(&sim, ana, 0).await, Laptop::new(&sim, bo, 0).await, Laptop::new(&sim, eve, 0).await);
-    drop(ana.start().await.expect("nobody holds it"));
+    drop(ana.start().await.expect("it is free"));
     let of_bo = bo.adopt(true, &[run(1)]).await.expect("by force");
     assert!(of_bo.adopted_elsewhere(run(1)).is_none(), "it is bo's own now");
     assert_eq!(of_bo.release().await.ok(), Some(Release::GivenBack));
@@ -305,7 +305,7 @@ async fn a_run_that_went_on_elsewhere_stays_there() {
     sleep(3600 * 24 * 30).await;
     let began = Instant::now();
     let of_ana = ana.start().await.expect("it was given back");
-    assert_eq!(began.elapsed(), Duration::ZERO, "nobody is waited for");
+    assert_eq!(began.elapsed(), Duration::ZERO, "there is no wait");
     let adopter = of_ana.adopted_elsewhere(run(1)).expect("bo has it");
     assert_eq!((adopter.journal.as_str(), adopter.who.as_str()), ("journal-of-bo", "bo@laptop-2"));
     assert!(of_ana.adopted_elsewhere(run(2)).is_none());
@@ -317,9 +317,9 @@ async fn a_run_that_went_on_elsewhere_stays_there() {
 
 #[tokio::test(start_paused = true)]
 async fn the_same_journal_comes_back_at_once_and_a_copy_of_it_does_not() {
-    let sim = calm();
+    let sim = healthy_sim();
     let (ana, mut again) = (Laptop::new(&sim, "ana@laptop-1", 0).await, Laptop::new(&sim, "ana@laptop-1", 0).await);
-    drop(ana.start().await.expect("nobody holds it"));
+    drop(ana.start().await.expect("it is free"));
     again.claim.holder.start = "s2".to_owned();
     let began = Instant::now();
     let held = again.start().await.expect("the laptop was rebooted");
@@ -332,7 +332,7 @@ async fn the_same_journal_comes_back_at_once_and_a_copy_of_it_does_not() {
 /// Seen to fail with every lease given back.
 #[tokio::test(start_paused = true)]
 async fn a_lease_is_not_given_back_while_a_write_may_still_land() {
-    let sim = calm();
+    let sim = healthy_sim();
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let cut = |effect| {
         let on = Match { resource: Some(MACHINECONFIGPOOLS.qualified()), ..Match::default() };
@@ -358,7 +358,7 @@ async fn a_lease_is_not_given_back_while_a_write_may_still_land() {
 
 #[tokio::test(start_paused = true)]
 async fn a_missing_permission_is_named() {
-    let sim = calm();
+    let sim = healthy_sim();
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let on = Match { resource: Some(LEASES.qualified()), verbs: vec![windlass_sim::api::Verb::Create], ..Match::default() };
     sim.faults().add(FaultScript { api: vec![ApiFault { on, when: FaultTrigger::default(), effect: FaultEffect::Forbidden }] });
@@ -367,21 +367,22 @@ async fn a_missing_permission_is_named() {
 }
 
 /// Drives the stage's run with a laptop's connection, as far as it goes.
-async fn drive(stage: &Stage, laptop: &Laptop, held: &Held, begins: bool) {
-    let leave: BTreeSet<RunId> = [stage.run_id()].into_iter().filter(|run| held.adopted_elsewhere(*run).is_some()).collect();
+async fn drive(test_cluster: &TestCluster, laptop: &Laptop, held: &Held, begins: bool) {
+    let leave: BTreeSet<RunId> =
+        [test_cluster.run_id()].into_iter().filter(|run| held.adopted_elsewhere(*run).is_some()).collect();
     let options = WorkerOptions { until: Until::Settled, epoch: Some(held.epoch()), leave, ..WorkerOptions::default() };
     let registry = windlass_workflows::register(Registry::new(), &laptop.cluster);
-    let worker = Worker::new(Box::new(stage.journal.reopen()), registry, stage.clock().clone(), options);
+    let worker = Worker::new(Box::new(test_cluster.journal.reopen()), registry, test_cluster.clock().clone(), options);
     let handle = worker.handle();
-    let told = async {
+    let reported = async {
         if begins {
             let approvals = ["ack-hop-1", "ack-hop-2", "release-pool-worker", "release-pool-infra"].map(str::to_owned);
             let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60});
-            let creation = stage.creation(&input, &approvals).expect("an input");
+            let creation = test_cluster.creation(&input, &approvals).expect("an input");
             handle.send(creation).await.expect("the worker lives").expect("it is new");
         }
     };
-    let ((), report) = futures::future::join(told, worker.run()).await;
+    let ((), report) = futures::future::join(reported, worker.run()).await;
     report.expect("the journal works");
 }
 
@@ -390,18 +391,19 @@ async fn drive(stage: &Stage, laptop: &Laptop, held: &Held, begins: bool) {
 #[tokio::test(start_paused = true)]
 async fn an_ousted_worker_stops_and_its_successor_finishes() {
     let shape = ClusterShape::default();
-    let calm = Stage::new("eus-update", shape.clone(), Scenario::calm());
+    let calm = TestCluster::new("eus-update", shape.clone(), Scenario::calm());
     let ana = Laptop::new(&calm.sim, "ana@laptop-1", 0).await;
-    drive(&calm, &ana, &ana.start().await.expect("nobody holds it"), true).await;
-    assert_eq!(calm.ending(), Ending::Completed);
+    drive(&calm, &ana, &ana.start().await.expect("it is free"), true).await;
+    assert_eq!(calm.ending(), RunOutcome::Completed);
     let expect = effects(&calm);
     for seed in seeds(1) {
         let after = Rng::new(seed).range(1..expect.len() as u64);
-        let stage = Stage::new("eus-update", shape.clone(), Scenario::calm());
-        let (ana, bo) = (Laptop::new(&stage.sim, "ana@laptop-1", 0).await, Laptop::new(&stage.sim, "bo@laptop-2", 0).await);
-        let of_ana = ana.start().await.expect("nobody holds it");
-        let (adopting, run) = (Arc::new(bo), stage.run_id());
-        let (bo, service) = (adopting.clone(), stage.sim.service());
+        let test_cluster = TestCluster::new("eus-update", shape.clone(), Scenario::calm());
+        let (ana, bo) =
+            (Laptop::new(&test_cluster.sim, "ana@laptop-1", 0).await, Laptop::new(&test_cluster.sim, "bo@laptop-2", 0).await);
+        let of_ana = ana.start().await.expect("it is free");
+        let (adopting, run) = (Arc::new(bo), test_cluster.run_id());
+        let (bo, service) = (adopting.clone(), test_cluster.sim.service());
         let taking = tokio::spawn(async move {
             let mut reading = service.audit().reading();
             let written =
@@ -409,19 +411,23 @@ async fn an_ousted_worker_stops_and_its_successor_finishes() {
             reading.wait_for(|_| written() >= after).await.expect("the audit lives");
             adopting.adopt(true, &[run]).await
         });
-        drive(&stage, &ana, &of_ana, true).await;
+        drive(&test_cluster, &ana, &of_ana, true).await;
         assert!(of_ana.lost().borrow().is_some(), "after {after} writes");
         let blamed =
             |event: &Event| matches!(event, Event::ActivityFailed { .. } | Event::RunParked { .. } | Event::RunFailed { .. });
         assert!(
-            !stage.history().iter().any(|record| blamed(&record.event)),
+            !test_cluster.history().iter().any(|record| blamed(&record.event)),
             "after {after} writes: {:?}",
-            stage.history().last()
+            test_cluster.history().last()
         );
         let of_bo = taking.await.expect("no panic").expect("by force");
-        drive(&stage, &bo, &of_bo, false).await;
-        assert_eq!((stage.ending(), effects(&stage)), (Ending::Completed, expect.clone()), "after {after} writes");
-        let epochs: Vec<u64> = stage.history().iter().filter_map(|record| epoch(&record.event)).collect();
+        drive(&test_cluster, &bo, &of_bo, false).await;
+        assert_eq!(
+            (test_cluster.ending(), effects(&test_cluster)),
+            (RunOutcome::Completed, expect.clone()),
+            "after {after} writes"
+        );
+        let epochs: Vec<u64> = test_cluster.history().iter().filter_map(|record| epoch(&record.event)).collect();
         assert_eq!(epochs.last(), Some(&2), "after {after} writes");
     }
 }
@@ -438,7 +444,7 @@ fn is_effect(path: &str, code: u16) -> bool {
         && !path.starts_with("/api/v1/namespaces?")
 }
 
-fn effects(stage: &Stage) -> Vec<String> {
+fn effects(test_cluster: &TestCluster) -> Vec<String> {
     let own = |effect: &&String| !effect.contains("/coordination.k8s.io/") && !effect.contains("/api/v1/namespaces?");
-    stage.effects().iter().filter(own).cloned().collect()
+    test_cluster.effects().iter().filter(own).cloned().collect()
 }

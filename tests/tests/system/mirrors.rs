@@ -18,28 +18,28 @@ use windlass_tests::{serve, windlass};
 const SPEED: f64 = 3_000.0;
 
 /// A command takes a second or two; one that takes this long hangs.
-const LONGEST: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A cluster, and a journal with a run that waits for a person at its first gate.
-struct Scene {
+struct Harness {
     dir: tempfile::TempDir,
     sim: Sim,
     _server: SimServer,
 }
 
-impl Scene {
+impl Harness {
     /// The run is started with these flags.
     async fn new(flags: &[&str]) -> Self {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let sim =
             Sim::start(ClusterShape::default(), Scenario::calm(), SimClock::new(chrono::Utc::now(), SPEED)).expect("a shape");
         let server = serve(&sim, &dir.path().join("sim")).await;
-        let scene = Self { dir, sim, _server: server };
+        let harness = Self { dir, sim, _server: server };
         for share in ["one", "two"] {
-            std::fs::create_dir(scene.path(share)).expect("a folder can be made");
+            std::fs::create_dir(harness.path(share)).expect("a folder can be made");
         }
-        scene.start("sim/kubeconfig", flags).await;
-        scene
+        harness.start("sim/kubeconfig", flags).await;
+        harness
     }
 
     /// Starts an update on a cluster of one's choice, to its first gate.
@@ -65,10 +65,10 @@ impl Scene {
         let mut command = Command::new(windlass());
         command.arg("--journal").arg(self.path("journal")).arg("--kubeconfig").arg(self.path(kubeconfig)).args(args);
         command.current_dir(self.dir.path()).stdin(Stdio::null()).kill_on_drop(true);
-        let output: Output = tokio::time::timeout(LONGEST, command.output()).await.expect("it does not hang").expect("it runs");
-        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{args:?}: {said}");
-        said
+        let output: Output = tokio::time::timeout(TIMEOUT, command.output()).await.expect("it does not hang").expect("it runs");
+        let reported = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert_eq!(output.status.code(), Some(code), "{args:?}: {reported}");
+        reported
     }
 
     /// What `status` says of the mirror, to people and to programs.
@@ -81,7 +81,7 @@ impl Scene {
 
     /// Whether the mirror in a share vouches, and how many runs it has.
     fn share(&self, name: &str) -> (bool, usize) {
-        standing(&read_directory(&self.path(name)).expect("it is readable"))
+        required_and_count(&read_directory(&self.path(name)).expect("it is readable"))
     }
 
     /// The same of the one in the cluster.
@@ -92,7 +92,7 @@ impl Scene {
     async fn in_cluster_of(&self, kubeconfig: &str) -> (bool, usize) {
         let connection = Connection { kubeconfig: Some(self.path(kubeconfig)), context: None };
         let cluster = Cluster::connect_with(&connection, Settings::default()).await.expect("the cluster is there");
-        standing(&read_cluster(&cluster).await.expect("it is readable"))
+        required_and_count(&read_cluster(&cluster).await.expect("it is readable"))
     }
 
     fn is_free(&self) -> bool {
@@ -101,7 +101,7 @@ impl Scene {
     }
 }
 
-fn standing(copies: &[ReplicaCopy]) -> (bool, usize) {
+fn required_and_count(copies: &[ReplicaCopy]) -> (bool, usize) {
     (copies.iter().any(|copy| copy.required), copies.iter().map(|copy| copy.open.len()).sum())
 }
 
@@ -112,72 +112,75 @@ fn moved(from: &Path, to: &Path) {
 /// Seen to fail with the old mirror not told, with the cluster's taken for a directory, and with the lease kept after a refusal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn from_one_mirror_to_another_no_old_one_goes_on_vouching() {
-    let scene = Scene::new(&["--mirror", "one", "--mirror-required"]).await;
-    assert_eq!(scene.share("one"), (true, 1));
-    let one = scene.path("one").display().to_string();
-    let (row, object) = scene.mirror().await;
+    let harness = Harness::new(&["--mirror", "one", "--mirror-required"]).await;
+    assert_eq!(harness.share("one"), (true, 1));
+    let one = harness.path("one").display().to_string();
+    let (row, object) = harness.mirror().await;
     assert_eq!(row, format!("{one}, required: up to date"));
     let expect = json!({"target": one, "required": true, "held_to": object["held_to"], "behind": 0, "since": null, "error": null,
         "refused": false});
     assert_eq!(object, expect);
-    scene.expect(3, &["resume", "--mirror", "two", "--mirror-required"]).await;
-    assert_eq!((scene.share("one"), scene.share("two")), ((false, 1), (true, 1)));
-    moved(&scene.path("two"), &scene.path("away"));
+    harness.expect(3, &["resume", "--mirror", "two", "--mirror-required"]).await;
+    assert_eq!((harness.share("one"), harness.share("two")), ((false, 1), (true, 1)));
+    moved(&harness.path("two"), &harness.path("away"));
     for place in ["cluster", "one", "none"] {
-        let said = scene.expect(1, &["resume", "--mirror", place]).await;
-        let two = scene.path("two").display().to_string();
+        let reported = harness.expect(1, &["resume", "--mirror", place]).await;
+        let two = harness.path("two").display().to_string();
         let expect =
             format!("the mirror {two} is still marked as required, and that can't be changed: there is no such directory");
-        assert!(said.contains(&expect) && said.contains(&format!("next: make {two} reachable, then retry")), "{place}: {said}");
-        assert_eq!(scene.mirror().await.1["target"], two, "{place}: it is still the mirror");
-        assert!(scene.is_free(), "{place}");
+        assert!(
+            reported.contains(&expect) && reported.contains(&format!("next: make {two} reachable, then retry")),
+            "{place}: {reported}"
+        );
+        assert_eq!(harness.mirror().await.1["target"], two, "{place}: it is still the mirror");
+        assert!(harness.is_free(), "{place}");
     }
-    assert_eq!(scene.in_cluster().await, (false, 0));
-    moved(&scene.path("away"), &scene.path("two"));
-    scene.expect(3, &["resume", "--mirror", "cluster", "--mirror-required"]).await;
-    assert_eq!((scene.share("two"), scene.in_cluster().await), ((false, 1), (true, 1)));
-    assert_eq!(scene.mirror().await.0, "cluster, required: up to date");
+    assert_eq!(harness.in_cluster().await, (false, 0));
+    moved(&harness.path("away"), &harness.path("two"));
+    harness.expect(3, &["resume", "--mirror", "cluster", "--mirror-required"]).await;
+    assert_eq!((harness.share("two"), harness.in_cluster().await), ((false, 1), (true, 1)));
+    assert_eq!(harness.mirror().await.0, "cluster, required: up to date");
     // Remembered, with what was said of it.
-    scene.expect(3, &["resume"]).await;
-    assert_eq!(scene.in_cluster().await, (true, 1));
-    scene.expect(1, &["resume", "--mirror", "./cluster"]).await;
-    assert_eq!(scene.in_cluster().await, (false, 1), "a directory of that name is no cluster, and is not there");
+    harness.expect(3, &["resume"]).await;
+    assert_eq!(harness.in_cluster().await, (true, 1));
+    harness.expect(1, &["resume", "--mirror", "./cluster"]).await;
+    assert_eq!(harness.in_cluster().await, (false, 1), "a directory of that name is no cluster, and is not there");
 }
 
 /// Seen to fail with what is remembered left behind, and with the old mirror not told.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_mirror_is_ended_by_none() {
     for place in ["one", "cluster"] {
-        let scene = Scene::new(&["--mirror", place, "--mirror-required"]).await;
-        let said = scene.expect(2, &["resume", "--mirror", "none", "--mirror-required"]).await;
-        assert!(said.contains("--mirror-required needs a mirror"), "{said}");
-        scene.expect(3, &["resume", "--mirror", "none"]).await;
-        let vouches = if place == "one" { scene.share("one").0 } else { scene.in_cluster().await.0 };
-        assert!(!vouches && !scene.path("journal/mirror.json").exists() && !scene.path("none").exists(), "{place}");
-        assert_eq!(scene.mirror().await, (String::new(), Value::Null), "{place}");
-        scene.expect(3, &["resume"]).await;
-        assert_eq!(scene.mirror().await.1, Value::Null, "{place}");
+        let harness = Harness::new(&["--mirror", place, "--mirror-required"]).await;
+        let reported = harness.expect(2, &["resume", "--mirror", "none", "--mirror-required"]).await;
+        assert!(reported.contains("--mirror-required needs a mirror"), "{reported}");
+        harness.expect(3, &["resume", "--mirror", "none"]).await;
+        let vouches = if place == "one" { harness.share("one").0 } else { harness.in_cluster().await.0 };
+        assert!(!vouches && !harness.path("journal/mirror.json").exists() && !harness.path("none").exists(), "{place}");
+        assert_eq!(harness.mirror().await, (String::new(), Value::Null), "{place}");
+        harness.expect(3, &["resume"]).await;
+        assert_eq!(harness.mirror().await.1, Value::Null, "{place}");
     }
 }
 
 /// Seen to fail with the error left out of what is remembered.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_says_how_far_a_mirror_is_behind_and_why() {
-    let scene = Scene::new(&["--mirror", "one"]).await;
-    scene.expect(0, &["note", "latest", "nobody brings this to the mirror yet"]).await;
-    let (row, object) = scene.mirror().await;
+    let harness = Harness::new(&["--mirror", "one"]).await;
+    harness.expect(0, &["note", "latest", "not replicated yet"]).await;
+    let (row, object) = harness.mirror().await;
     assert!(row.contains(": 1 record behind for "), "{row}");
     assert_eq!((&object["behind"], &object["error"], object["since"].is_string()), (&json!(1), &Value::Null, true));
-    moved(&scene.path("one"), &scene.path("away"));
-    let said = scene.expect(3, &["resume"]).await;
-    assert!(said.contains("there is no such directory; it will be updated later"), "{said}");
-    let (row, object) = scene.mirror().await;
+    moved(&harness.path("one"), &harness.path("away"));
+    let reported = harness.expect(3, &["resume"]).await;
+    assert!(reported.contains("there is no such directory; it will be updated later"), "{reported}");
+    let (row, object) = harness.mirror().await;
     assert!(row.contains(" records behind for ") && row.ends_with(": there is no such directory"), "{row}");
     assert!(object["behind"].as_u64().is_some_and(|behind| behind > 1), "{object}");
     assert_eq!(object["error"], "there is no such directory");
-    moved(&scene.path("away"), &scene.path("one"));
-    scene.expect(3, &["resume"]).await;
-    let (row, object) = scene.mirror().await;
+    moved(&harness.path("away"), &harness.path("one"));
+    harness.expect(3, &["resume"]).await;
+    let (row, object) = harness.mirror().await;
     assert!(row.ends_with(": up to date"), "{row}");
     assert_eq!((&object["behind"], &object["error"]), (&json!(0), &Value::Null));
 }
@@ -185,52 +188,52 @@ async fn status_says_how_far_a_mirror_is_behind_and_why() {
 /// Seen to fail with the missing permission taken for a refusal, and with the lease kept.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_the_permission_a_mirror_in_the_cluster_is_refused_or_lags() {
-    let scene = Scene::new(&["--mirror", "cluster"]).await;
+    let harness = Harness::new(&["--mirror", "cluster"]).await;
     let on = Match { resource: Some("secrets".to_owned()), namespace: Some("windlass".to_owned()), ..Match::default() };
-    scene
+    harness
         .sim
         .faults()
         .add(FaultScript { api: vec![ApiFault { on, when: FaultTrigger::default(), effect: FaultEffect::Forbidden }] });
     let missing = "permission missing: list secrets in namespace windlass";
-    let said = scene.expect(1, &["resume", "--mirror", "cluster"]).await;
+    let reported = harness.expect(1, &["resume", "--mirror", "cluster"]).await;
     let next = "next: `windlass rbac WORKFLOW --mirror cluster` prints the roles that this login needs";
-    assert!(said.contains(missing) && said.contains(next) && scene.is_free(), "{said}");
-    let said = scene.expect(3, &["resume"]).await;
-    assert!(said.contains(missing) && said.contains("it will be updated later"), "{said}");
-    let (row, object) = scene.mirror().await;
+    assert!(reported.contains(missing) && reported.contains(next) && harness.is_free(), "{reported}");
+    let reported = harness.expect(3, &["resume"]).await;
+    assert!(reported.contains(missing) && reported.contains("it will be updated later"), "{reported}");
+    let (row, object) = harness.mirror().await;
     assert!(row.starts_with("cluster: ") && row.contains(missing), "{row}");
     assert!(object["behind"].as_u64().is_some_and(|behind| behind > 0), "{object}");
-    let said = scene.expect(1, &["adopt", "--from", "cluster"]).await;
-    assert!(said.contains(missing) && said.contains(next), "{said}");
-    scene.sim.faults().clear();
-    scene.expect(3, &["resume"]).await;
-    assert_eq!(scene.mirror().await.0, "cluster: up to date");
-    let said = scene.expect(0, &["rbac", "eus-update", "--mirror", "cluster"]).await;
-    assert!(said.contains("- secrets"), "{said}");
+    let reported = harness.expect(1, &["adopt", "--from", "cluster"]).await;
+    assert!(reported.contains(missing) && reported.contains(next), "{reported}");
+    harness.sim.faults().clear();
+    harness.expect(3, &["resume"]).await;
+    assert_eq!(harness.mirror().await.0, "cluster: up to date");
+    let reported = harness.expect(0, &["rbac", "eus-update", "--mirror", "cluster"]).await;
+    assert!(reported.contains("- secrets"), "{reported}");
 }
 
 /// Seen to fail with the mirror attached before the runs were taken over: it was refused, and so was what helps.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_journal_that_was_put_back_from_an_old_copy_gets_what_its_mirror_has() {
     for place in ["one", "cluster"] {
-        let scene = Scene::new(&["--mirror", place]).await;
-        let (journal, old) = (scene.path("journal"), scene.path("old"));
+        let harness = Harness::new(&["--mirror", place]).await;
+        let (journal, old) = (harness.path("journal"), harness.path("old"));
         let copied = std::process::Command::new("cp").arg("-r").args([&journal, &old]).status().expect("cp runs");
         assert!(copied.success());
-        scene.expect(0, &["note", "latest", "this is not in the copy"]).await;
-        scene.expect(3, &["resume"]).await;
+        harness.expect(0, &["note", "latest", "this is not in the copy"]).await;
+        harness.expect(3, &["resume"]).await;
         std::fs::remove_dir_all(&journal).expect("it can be removed");
         moved(&old, &journal);
-        let said = scene.expect(1, &["resume"]).await;
+        let reported = harness.expect(1, &["resume"]).await;
         assert!(
-            said.contains("adopt the run from it first")
-                && said.contains("next: take over its runs with `windlass adopt --from "),
-            "{place}: {said}"
+            reported.contains("adopt the run from it first")
+                && reported.contains("next: take over its runs with `windlass adopt --from "),
+            "{place}: {reported}"
         );
-        scene.expect(3, &["adopt", "--from", place, "--reason", "put back from a copy"]).await;
-        let history = scene.expect(0, &["history", "latest"]).await;
+        harness.expect(3, &["adopt", "--from", place, "--reason", "put back from a copy"]).await;
+        let history = harness.expect(0, &["history", "latest"]).await;
         assert!(history.contains("this is not in the copy"), "{place}: {history}");
-        assert!(scene.mirror().await.0.ends_with(": up to date"), "{place}");
+        assert!(harness.mirror().await.0.ends_with(": up to date"), "{place}");
     }
 }
 
@@ -238,26 +241,26 @@ async fn a_journal_that_was_put_back_from_an_old_copy_gets_what_its_mirror_has()
 /// one in the other cluster taken for this one's.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_cluster_has_the_mirror_of_its_own_runs() {
-    let scene = Scene::new(&["--mirror", "cluster", "--mirror-required"]).await;
+    let harness = Harness::new(&["--mirror", "cluster", "--mirror-required"]).await;
     let shape = ClusterShape { seed: 2, ..ClusterShape::default() };
     let other = Sim::start(shape, Scenario::calm(), SimClock::new(chrono::Utc::now(), SPEED)).expect("a shape");
-    let _server = serve(&other, &scene.path("sim2")).await;
-    assert_ne!(other.cluster_id(), scene.sim.cluster_id());
-    let on_other = async |code, args: &[&str]| scene.expect_on(code, "sim2/kubeconfig", args).await;
+    let _server = serve(&other, &harness.path("sim2")).await;
+    assert_ne!(other.cluster_id(), harness.sim.cluster_id());
+    let on_other = async |code, args: &[&str]| harness.expect_on(code, "sim2/kubeconfig", args).await;
     // Remembered, required as it was; the mirror of the first cluster is left alone.
-    scene.start("sim2/kubeconfig", &[]).await;
-    assert_eq!((scene.in_cluster().await, scene.in_cluster_of("sim2/kubeconfig").await), ((true, 1), (true, 1)));
-    let runs: Value = serde_json::from_str(&scene.expect(0, &["list", "-o", "json"]).await).expect("JSON");
+    harness.start("sim2/kubeconfig", &[]).await;
+    assert_eq!((harness.in_cluster().await, harness.in_cluster_of("sim2/kubeconfig").await), ((true, 1), (true, 1)));
+    let runs: Value = serde_json::from_str(&harness.expect(0, &["list", "-o", "json"]).await).expect("JSON");
     for run in runs.as_array().expect("a list") {
         let run = run["run"].as_str().expect("an id");
-        let status = scene.expect(0, &["status", run]).await;
+        let status = harness.expect(0, &["status", run]).await;
         assert!(status.contains("cluster, required: up to date"), "{status}");
     }
     // Here another one is named; over there the old one vouches until somebody gets there.
     on_other(3, &["resume", "--mirror", "one"]).await;
-    assert_eq!((scene.in_cluster().await, scene.in_cluster_of("sim2/kubeconfig").await), ((true, 1), (false, 1)));
+    assert_eq!((harness.in_cluster().await, harness.in_cluster_of("sim2/kubeconfig").await), ((true, 1), (false, 1)));
     on_other(3, &["resume", "--mirror", "none"]).await;
-    scene.expect(3, &["resume"]).await;
-    assert_eq!(scene.in_cluster().await, (false, 1), "nothing goes on here without its being told");
-    assert!(!scene.path("journal/mirror.json").exists(), "and then there is nothing left to remember");
+    harness.expect(3, &["resume"]).await;
+    assert_eq!(harness.in_cluster().await, (false, 1), "nothing goes on here without its being told");
+    assert!(!harness.path("journal/mirror.json").exists(), "and then there is nothing left to remember");
 }

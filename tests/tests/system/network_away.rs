@@ -12,8 +12,8 @@ use windlass_engine::{Event, NewEvent, Record, RunId};
 use windlass_sim::Scenario;
 use windlass_sim::api::Verb;
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
-use windlass_tests::migration::{each_rebooted, migrated, to_ovn};
-use windlass_tests::{Ending, Stage, on_paused_time};
+use windlass_tests::migration::{assert_each_rebooted, assert_migrated, to_ovn};
+use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
 /// How long the API is away, in minutes.
 const STRETCHES: [u64; 3] = [2, 20, 50];
@@ -22,18 +22,18 @@ const STRETCHES: [u64; 3] = [2, 20, 50];
 const BETWEEN_STARTS: Duration = Duration::from_secs(60);
 
 /// As often at the most: an hour and a half.
-const MOST_STARTS: usize = 90;
+const MAX_STARTS: usize = 90;
 
 /// What is told of an append, by its number.
 type Listener = Arc<dyn Fn(u64, &[NewEvent]) + Send + Sync>;
 
 /// A journal in memory that says what is appended to it.
-struct Overheard {
+struct ObservedJournal {
     journal: MemoryJournal,
     listener: Listener,
 }
 
-impl Journal for Overheard {
+impl Journal for ObservedJournal {
     fn append(&mut self, events: &[NewEvent]) -> Result<(), JournalError> {
         self.journal.append(events)?;
         (self.listener)(self.journal.appends(), events);
@@ -69,14 +69,14 @@ impl Journal for Overheard {
     }
 }
 
-async fn begin(stage: &Stage, listener: Listener) -> anyhow::Result<()> {
+async fn begin(cluster: &TestCluster, listener: Listener) -> anyhow::Result<()> {
     let proof = to_ovn();
-    let journal = Overheard { journal: stage.journal.reopen(), listener };
-    stage.drive(Box::new(journal), Some(stage.creation(&proof.input, &proof.approvals)?), None).await
+    let journal = ObservedJournal { journal: cluster.journal.reopen(), listener };
+    cluster.drive(Box::new(journal), Some(cluster.creation(&proof.input, &proof.approvals)?), None).await
 }
 
 /// Hosts are told side by side; each takes a second more than the one before, so that the API may go between any two.
-fn stage() -> Stage {
+fn test_cluster() -> TestCluster {
     let proof = to_ovn();
     let nodes = ["worker-0", "worker-1", "master-0", "master-1", "master-2"];
     let slow = nodes.into_iter().zip(1_u8..).map(|(node, seconds)| ApiFault {
@@ -84,11 +84,11 @@ fn stage() -> Stage {
         when: FaultTrigger::default(),
         effect: FaultEffect::Delay { seconds: f64::from(seconds) },
     });
-    Stage::new(proof.workflow, proof.shape, Scenario { api: slow.collect(), ..Scenario::default() })
+    TestCluster::new(proof.workflow, proof.shape, Scenario { api: slow.collect(), ..Scenario::default() })
 }
 
 /// The appends of an undisturbed run from the first host that is told to the last that is seen to have rebooted.
-fn appends_meanwhile() -> Vec<u64> {
+fn appends_during_outage() -> Vec<u64> {
     let heard: Arc<Mutex<Vec<(u64, bool, bool)>>> = Arc::default();
     let listener: Listener = {
         let heard = heard.clone();
@@ -101,10 +101,10 @@ fn appends_meanwhile() -> Vec<u64> {
         })
     };
     on_paused_time(async {
-        let stage = stage();
-        begin(&stage, listener).await.expect("the stage works");
-        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-        migrated(&stage);
+        let cluster = test_cluster();
+        begin(&cluster, listener).await.expect("the stage works");
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        assert_migrated(&cluster);
     });
     let heard = heard.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let first = heard.iter().find(|(_, arms, _)| *arms).expect("hosts are told").0;
@@ -128,38 +128,38 @@ fn away(append: u64, minutes: u64, worker: Worker) {
     let what = format!("{minutes} min without an API from append {append} on, the worker {worker:?}");
     let stretch = Duration::from_secs(minutes * 60);
     on_paused_time(async {
-        let stage = stage();
+        let cluster = test_cluster();
         match worker {
-            Worker::Lives => begin(&stage, cut(&stage, append, stretch)).await.expect("the stage works"),
+            Worker::Lives => begin(&cluster, cut(&cluster, append, stretch)).await.expect("the stage works"),
             Worker::DiesInTheMiddle => {
                 let died = async {
-                    while stage.journal.appends() < append {
+                    while cluster.journal.appends() < append {
                         tokio::time::sleep(Duration::from_secs(1)).await;
                     }
                     tokio::time::sleep(stretch / 2).await;
                 };
                 tokio::select! {
-                    driven = begin(&stage, cut(&stage, append, stretch)) => driven.expect("the stage works"),
+                    driven = begin(&cluster, cut(&cluster, append, stretch)) => driven.expect("the stage works"),
                     () = died => {}
                 }
             }
             Worker::DiesFirst => {
                 let proof = to_ovn();
-                stage.start(&proof.input, &proof.approvals, Some(append), None).await.expect("the stage works");
-                cut(&stage, 0, stretch)(0, &[]);
+                cluster.start(&proof.input, &proof.approvals, Some(append), None).await.expect("the stage works");
+                cut(&cluster, 0, stretch)(0, &[]);
             }
         }
-        resume_until_connected(&stage, &what).await;
-        assert_eq!(stage.ending(), Ending::Completed, "{what}: {}", stage.last_failure());
-        migrated(&stage);
-        each_rebooted(&stage.sim, 2, &what);
-        told_once(&stage, &what);
+        resume_until_connected(&cluster, &what).await;
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{what}: {}", cluster.last_failure());
+        assert_migrated(&cluster);
+        assert_each_rebooted(&cluster.sim, 2, &what);
+        assert_one_reboot_request(&cluster, &what);
     });
 }
 
 /// Takes the API away at an append, and gives it back.
-fn cut(stage: &Stage, append: u64, stretch: Duration) -> Listener {
-    let (service, runtime) = (stage.sim.service(), Handle::current());
+fn cut(cluster: &TestCluster, append: u64, stretch: Duration) -> Listener {
+    let (service, runtime) = (cluster.sim.service(), Handle::current());
     Arc::new(move |number, _| {
         if number != append {
             return;
@@ -174,12 +174,12 @@ fn cut(stage: &Stage, append: u64, stretch: Duration) -> Listener {
 }
 
 /// Starts workers until one connects, if the run has not ended; in vain at first, because the API is away.
-async fn resume_until_connected(stage: &Stage, what: &str) {
-    if stage.ending() == Ending::Completed {
+async fn resume_until_connected(cluster: &TestCluster, what: &str) {
+    if cluster.ending() == RunOutcome::Completed {
         return;
     }
-    for started in 0..MOST_STARTS {
-        if stage.resume(None).await.is_ok() {
+    for started in 0..MAX_STARTS {
+        if cluster.resume(None).await.is_ok() {
             assert!(started > 0, "{what}: it was resumed with the API away");
             return;
         }
@@ -189,19 +189,19 @@ async fn resume_until_connected(stage: &Stage, what: &str) {
 }
 
 /// Whatever was repeated, each host was only ever told by one unit.
-fn told_once(stage: &Stage, what: &str) {
-    let records = stage.sim.audit().records();
+fn assert_one_reboot_request(cluster: &TestCluster, what: &str) {
+    let records = cluster.sim.audit().records();
     let acts: Vec<&str> = records.iter().map(|record| record.path.as_str()).filter(|path| path.contains("systemd-run")).collect();
     let units: BTreeSet<&str> =
         acts.iter().filter_map(|path| path.split("command=--unit%3D").nth(1)?.split('&').next()).collect();
-    assert_eq!(units.len(), stage.sim.reboot_counts().len(), "{what}: {acts:?}");
+    assert_eq!(units.len(), cluster.sim.reboot_counts().len(), "{what}: {acts:?}");
     assert!(records.iter().all(|record| !record.path.contains("command=shutdown")), "{what}");
 }
 
 /// Seen to fail with: a host, or the health after the reboots, for which a person is asked after ten or thirty minutes; the boot id left out of what a host is told.
 #[test]
 fn the_api_is_away_for_any_stretch_between_arm_and_verify() {
-    let appends = appends_meanwhile();
+    let appends = appends_during_outage();
     assert!(appends.len() > 5, "five hosts are told and waited for: {appends:?}");
     for (append, minutes) in appends.iter().flat_map(|append| STRETCHES.map(|minutes| (*append, minutes))) {
         for worker in [Worker::Lives, Worker::DiesInTheMiddle, Worker::DiesFirst] {
@@ -214,15 +214,15 @@ fn the_api_is_away_for_any_stretch_between_arm_and_verify() {
 #[test]
 fn the_hosts_are_looked_at_while_the_api_is_away() {
     on_paused_time(async {
-        let stage = stage();
-        begin(&stage, Arc::new(|_, _| ())).await.expect("the stage works");
-        let said = stage.said();
+        let cluster = test_cluster();
+        begin(&cluster, Arc::new(|_, _| ())).await.expect("the stage works");
+        let reported = cluster.progress_log();
         let looks: Vec<&String> =
-            said.iter().filter(|text| text.starts_with("the API server has been unreachable for")).collect();
+            reported.iter().filter(|text| text.starts_with("the API server has been unreachable for")).collect();
         assert!(
             looks.iter().any(|text| text.contains("of 5 hosts") && text.contains(" of 3 on 6443; not answering: ")),
-            "{said:?}"
+            "{reported:?}"
         );
-        assert!(looks.iter().any(|text| text.contains("none of 5 hosts answers")), "{said:?}");
+        assert!(looks.iter().any(|text| text.contains("none of 5 hosts answers")), "{reported:?}");
     });
 }

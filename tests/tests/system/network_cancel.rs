@@ -9,11 +9,11 @@ use windlass_engine::control::Action;
 use windlass_sim::shape::CniPlugin;
 use windlass_sim::store::resources::{MACHINEHEALTHCHECKS, NETWORKS_CONFIG};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{Ending, Stage, on_paused_time};
+use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
 /// Where a run was when it was cancelled, as far as health checks care.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-enum Place {
+enum CancelPoint {
     BeforeTheSwitch,
     /// Nobody told all nodes to reboot.
     Switched,
@@ -21,48 +21,48 @@ enum Place {
     Told,
 }
 
-fn stage() -> Stage {
+fn test_cluster() -> TestCluster {
     let shape = ClusterShape { network: CniPlugin::Sdn, ..ClusterShape::default() };
-    Stage::new("sdn-to-ovn", shape.with_nodes("3+2").expect("a shape"), Scenario::default())
+    TestCluster::new("sdn-to-ovn", shape.with_nodes("3+2").expect("a shape"), Scenario::default())
 }
 
-async fn start(stage: &Stage, crash_after: Option<u64>) {
+async fn start(cluster: &TestCluster, crash_after: Option<u64>) {
     let approvals = ["etcd-backup", "prepare-nodes", "switch-network"].map(str::to_owned);
-    stage.start(&json!({}), &approvals, crash_after, None).await.expect("the stage works");
+    cluster.start(&json!({}), &approvals, crash_after, None).await.expect("the stage works");
 }
 
-fn paused(stage: &Stage) -> usize {
-    let checks = stage.sim.store().list(&MACHINEHEALTHCHECKS);
+fn paused(cluster: &TestCluster) -> usize {
+    let checks = cluster.sim.store().list(&MACHINEHEALTHCHECKS);
     checks.iter().filter(|check| check["metadata"]["annotations"].get("cluster.x-k8s.io/paused").is_some()).count()
 }
 
 /// Cancels a run that crashed, lets it end, and looks at what it left.
-async fn cancel(stage: &Stage, what: &str) -> Option<Place> {
+async fn cancel(cluster: &TestCluster, what: &str) -> Option<CancelPoint> {
     // It crashed before its first event, or after its last.
-    stage.state().filter(|state| state.ended.is_none())?;
-    stage.send(Action::Cancel).expect("the journal works").expect("an open run");
-    stage.resume(None).await.expect("the stage works");
-    let error = match stage.ending() {
-        Ending::Failed(error) => error,
-        ending @ (Ending::Completed | Ending::Parked(_) | Ending::AtGates(_) | Ending::Stuck(_)) => {
+    cluster.state().filter(|state| state.ended.is_none())?;
+    cluster.send(Action::Cancel).expect("the journal works").expect("an open run");
+    cluster.resume(None).await.expect("the stage works");
+    let error = match cluster.ending() {
+        RunOutcome::Failed(error) => error,
+        ending @ (RunOutcome::Completed | RunOutcome::Parked(_) | RunOutcome::AtGates(_) | RunOutcome::Stuck(_)) => {
             unreachable!("{what}: {ending:?}")
         }
     };
-    let held = stage.state().expect("it is there").held;
+    let held = cluster.state().expect("it is there").held;
     let on_record = held.keys().filter(|key| key.starts_with("machine-health-check/")).count();
-    assert_eq!(paused(stage), on_record, "{what}: paused, and on record: {held:?}");
-    let config = stage.sim.store().get(&NETWORKS_CONFIG, None, "cluster").expect("it is there");
+    assert_eq!(paused(cluster), on_record, "{what}: paused, and on record: {held:?}");
+    let config = cluster.sim.store().get(&NETWORKS_CONFIG, None, "cluster").expect("it is there");
     if config["spec"]["networkType"] != "OVNKubernetes" {
-        return Some(Place::BeforeTheSwitch);
+        return Some(CancelPoint::BeforeTheSwitch);
     }
-    if stage.sim.reboot_counts().values().all(|times| *times == 2) {
+    if cluster.sim.reboot_counts().values().all(|times| *times == 2) {
         assert_eq!(on_record, 0, "{what}: every node is back: {error}");
-        return Some(Place::Told);
+        return Some(CancelPoint::Told);
     }
     assert!(on_record > 0, "{what}: nodes are to boot, and health checks go on: {error}");
     assert!(error.contains("To continue: windlass adopt-procedure sdn-to-ovn"), "{what}: {error}");
     assert!(held.contains_key("network-migration"), "{what}: {held:?}");
-    Some(Place::Switched)
+    Some(CancelPoint::Switched)
 }
 
 /// Seen to fail with health checks given back on every ending, and with no wait for the nodes that were told.
@@ -70,22 +70,22 @@ async fn cancel(stage: &Stage, what: &str) -> Option<Place> {
 fn health_checks_do_not_go_on_while_nodes_are_to_boot() {
     let mut appends = 0;
     on_paused_time(async {
-        let stage = stage();
-        start(&stage, None).await;
-        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-        assert!(paused(&stage) == 0 && !stage.sim.store().list(&MACHINEHEALTHCHECKS).is_empty());
-        appends = stage.journal.appends();
+        let cluster = test_cluster();
+        start(&cluster, None).await;
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        assert!(paused(&cluster) == 0 && !cluster.sim.store().list(&MACHINEHEALTHCHECKS).is_empty());
+        appends = cluster.journal.appends();
     });
     let mut places = BTreeSet::new();
     for append in 0..appends {
         on_paused_time(async {
             let what = format!("cancelled at append {append} of {appends}");
-            let stage = stage();
-            start(&stage, Some(append)).await;
-            places.extend(cancel(&stage, &what).await);
-            stage.sim.clock().sleep(Duration::from_secs(3 * 3600)).await;
-            assert!(stage.sim.ledger().machine_deletions.is_empty(), "{what}: a node was replaced");
+            let cluster = test_cluster();
+            start(&cluster, Some(append)).await;
+            places.extend(cancel(&cluster, &what).await);
+            cluster.sim.clock().sleep(Duration::from_secs(3 * 3600)).await;
+            assert!(cluster.sim.ledger().machine_deletions.is_empty(), "{what}: a node was replaced");
         });
     }
-    assert_eq!(places.into_iter().collect::<Vec<_>>(), [Place::BeforeTheSwitch, Place::Switched, Place::Told]);
+    assert_eq!(places.into_iter().collect::<Vec<_>>(), [CancelPoint::BeforeTheSwitch, CancelPoint::Switched, CancelPoint::Told]);
 }

@@ -16,8 +16,8 @@ use windlass_sim::check::CloudBaseline;
 use windlass_sim::serve::SimServer;
 use windlass_sim::store::resources::MACHINEHEALTHCHECKS;
 use windlass_sim::{ClusterShape, Rng, Scenario, Sim, SimClock};
-use windlass_tests::migration::{from_kuryr, migrated_from_kuryr, migrated_to_ovn, to_ovn};
-use windlass_tests::{LONGEST, kill_after, seeds, serve, windlass};
+use windlass_tests::migration::{assert_migrated_from_kuryr, assert_migrated_to_ovn, from_kuryr, to_ovn};
+use windlass_tests::{TIMEOUT, kill_after, seeds, serve, windlass};
 
 /// Simulated seconds in a second: the hours of a migration pass in some ten seconds.
 const SPEED: f64 = 600.0;
@@ -39,12 +39,12 @@ struct Migration {
     start: Vec<&'static str>,
     shape: ClusterShape,
     /// What must hold of the cluster, and of the cloud that it stands on, in the end.
-    judge: fn(&Sim, Option<&CloudBaseline>),
+    verify: fn(&Sim, Option<&CloudBaseline>),
 }
 
 fn from_sdn() -> Migration {
     let start = vec!["start", "sdn-to-ovn", "--mtu", "8800", "--leave-behind", "multicast", "--yes"];
-    Migration { start, shape: to_ovn().shape, judge: |sim, _| migrated_to_ovn(sim) }
+    Migration { start, shape: to_ovn().shape, verify: |sim, _| assert_migrated_to_ovn(sim) }
 }
 
 /// What is changed waits for a mirror that is away with the API.
@@ -55,12 +55,12 @@ fn mirrored_in_the_cluster() -> Migration {
 }
 
 fn off_kuryr() -> Migration {
-    let judge = |sim: &Sim, cloud: Option<&CloudBaseline>| migrated_from_kuryr(sim, cloud.expect("it stands on a cloud"));
-    Migration { start: vec!["start", "kuryr-to-ovn", "--yes"], shape: from_kuryr().shape, judge }
+    let verify = |sim: &Sim, cloud: Option<&CloudBaseline>| assert_migrated_from_kuryr(sim, cloud.expect("it stands on a cloud"));
+    Migration { start: vec!["start", "kuryr-to-ovn", "--yes"], shape: from_kuryr().shape, verify }
 }
 
 /// A served cluster, and the journal of a run on it.
-struct Place {
+struct Harness {
     migration: Migration,
     sim: Sim,
     cloud: Option<CloudBaseline>,
@@ -68,7 +68,7 @@ struct Place {
     _server: SimServer,
 }
 
-impl Place {
+impl Harness {
     async fn new(migration: Migration) -> Result<Self> {
         let scratch = tempfile::tempdir()?;
         let sim = Sim::start(migration.shape.clone(), Scenario::default(), SimClock::new(chrono::Utc::now(), SPEED))?;
@@ -103,10 +103,10 @@ impl Place {
 
     /// Runs a command to its end, which must have this code; returns what it says.
     async fn expect(&self, code: i32, args: &[&str]) -> Result<String> {
-        let ended = tokio::time::timeout(LONGEST, self.command(args).stdout(Stdio::piped()).output()).await??;
-        let said = [ended.stdout, ended.stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
-        ensure!(ended.status.code() == Some(code), "{args:?} ended with {}: {said}", ended.status);
-        Ok(said)
+        let ended = tokio::time::timeout(TIMEOUT, self.command(args).stdout(Stdio::piped()).output()).await??;
+        let output = [ended.stdout, ended.stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
+        ensure!(ended.status.code() == Some(code), "{args:?} ended with {}: {output}", ended.status);
+        Ok(output)
     }
 
     fn is_completed(&self) -> Result<bool> {
@@ -115,14 +115,14 @@ impl Place {
 
     /// One more worker brings the run to its end, also if the API is away when it comes.
     async fn finish(&self) -> Result<()> {
-        let ended = tokio::time::timeout(LONGEST, self.worker()?.spawn()?.wait_with_output());
+        let ended = tokio::time::timeout(TIMEOUT, self.worker()?.spawn()?.wait_with_output());
         let ended = ended.await.context("the last worker hangs")??;
         ensure!(self.is_completed()?, "it does not come to its end: {}", String::from_utf8_lossy(&ended.stderr));
-        self.judge()
+        self.verify()
     }
 
-    fn judge(&self) -> Result<()> {
-        (self.migration.judge)(&self.sim, self.cloud.as_ref());
+    fn verify(&self) -> Result<()> {
+        (self.migration.verify)(&self.sim, self.cloud.as_ref());
         ensure!(verify(&self.journal())?.damage.is_none(), "the journal is damaged");
         Ok(())
     }
@@ -141,7 +141,7 @@ async fn written(sim: &Sim, part: &str) {
 }
 
 /// Waits until one more host is told to reboot; a moment later that is done, and mostly not yet on record.
-async fn one_more_told(sim: &Sim, moment: Duration) {
+async fn await_next_reboot_request(sim: &Sim, moment: Duration) {
     written(sim, "systemd-run").await;
     // The runtime's own sleep takes a millisecond at least.
     std::thread::sleep(moment);
@@ -149,22 +149,22 @@ async fn one_more_told(sim: &Sim, moment: Duration) {
 
 async fn trial(migration: Migration, seed: u64) -> Result<()> {
     let mut rng = Rng::new(seed);
-    let place = Place::new(migration).await?;
+    let harness = Harness::new(migration).await?;
     let mut known = Vec::new();
     for _ in 0..rng.range(KILLS) {
         let life = Duration::from_millis(rng.range(1..LONGEST_LIFE_MILLIS));
         let moment = Duration::from_micros(rng.range(0..LONGEST_MOMENT_MICROS));
-        let worker = place.worker()?.spawn()?;
-        let _ = tokio::time::timeout(life, one_more_told(&place.sim, moment)).await;
+        let worker = harness.worker()?.spawn()?;
+        let _ = tokio::time::timeout(life, await_next_reboot_request(&harness.sim, moment)).await;
         kill_after(worker, Duration::ZERO).await;
         tokio::time::sleep(Duration::from_millis(rng.range(0..LONGEST_PAUSE_MILLIS))).await;
-        let now = place.records()?;
+        let now = harness.records()?;
         ensure!(now.starts_with(&known), "an event that was on record is gone");
         known = now;
     }
     let resumed = known.iter().filter(|record| matches!(record.event, Event::RunResumed { .. })).count();
     ensure!(resumed > 0, "no worker was killed in the middle of the run");
-    place.finish().await
+    harness.finish().await
 }
 
 /// Seen to fail, in three of six trials, with: the boot neither looked at before a host is told nor named in what it is told.
@@ -182,40 +182,42 @@ async fn the_command_is_killed_again_and_again_and_each_node_reboots_once() -> R
 /// Seen to fail with: a server that is away told as an error, with which the command ends.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_worker_that_comes_while_the_api_is_away_says_so_and_waits() -> Result<()> {
-    let place = Place::new(from_sdn()).await?;
-    let first = place.worker()?.spawn()?;
-    tokio::time::timeout(LONGEST, one_more_told(&place.sim, Duration::ZERO)).await.context("no host is told")?;
+    let harness = Harness::new(from_sdn()).await?;
+    let first = harness.worker()?.spawn()?;
+    tokio::time::timeout(TIMEOUT, await_next_reboot_request(&harness.sim, Duration::ZERO)).await.context("no host is told")?;
     kill_after(first, Duration::ZERO).await;
-    place.sim.service().cut_off(true);
-    let mut second = place.worker()?.spawn()?;
-    let mut said = BufReader::new(second.stderr.take().context("stderr is piped")?).lines();
-    let first_line = tokio::time::timeout(LONGEST, said.next_line()).await??.context("it says nothing")?;
+    harness.sim.service().cut_off(true);
+    let mut second = harness.worker()?.spawn()?;
+    let mut output = BufReader::new(second.stderr.take().context("stderr is piped")?).lines();
+    let first_line = tokio::time::timeout(TIMEOUT, output.next_line()).await??.context("it says nothing")?;
     ensure!(first_line.contains("cannot be reached") && first_line.contains("hosts are rebooting"), "{first_line}");
-    place.sim.service().cut_off(false);
-    while said.next_line().await?.is_some() {}
+    harness.sim.service().cut_off(false);
+    while output.next_line().await?.is_some() {}
     second.wait().await?;
-    ensure!(place.is_completed()?, "it does not come to its end");
-    place.judge()
+    ensure!(harness.is_completed()?, "it does not come to its end");
+    harness.verify()
 }
 
 /// Seen to fail with: pauses of health checks that another run left alone; leftovers that somebody took over still listed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_cancelled_migration_leaves_is_given_back_by_the_one_that_adopts_it() -> Result<()> {
-    let place = Place::new(from_sdn()).await?;
-    let first = place.worker()?.spawn()?;
-    tokio::time::timeout(LONGEST, written(&place.sim, "/config.openshift.io/v1/networks/cluster")).await.context("no switch")?;
+    let harness = Harness::new(from_sdn()).await?;
+    let first = harness.worker()?.spawn()?;
+    tokio::time::timeout(TIMEOUT, written(&harness.sim, "/config.openshift.io/v1/networks/cluster"))
+        .await
+        .context("no switch")?;
     kill_after(first, Duration::ZERO).await;
-    place.expect(0, &["cancel", "latest", "--reason", "the shop called"]).await?;
-    place.expect(1, &["resume"]).await?;
+    harness.expect(0, &["cancel", "latest", "--reason", "the shop called"]).await?;
+    harness.expect(1, &["resume"]).await?;
     let paused = || {
-        let checks = place.sim.store().list(&MACHINEHEALTHCHECKS);
+        let checks = harness.sim.store().list(&MACHINEHEALTHCHECKS);
         checks.iter().filter(|check| !check["metadata"]["annotations"]["cluster.x-k8s.io/paused"].is_null()).count()
     };
     ensure!(paused() > 0, "health checks would replace nodes that boot");
-    let left = place.expect(0, &["leftovers"]).await?;
+    let left = harness.expect(0, &["leftovers"]).await?;
     ensure!(left.contains("machine health check ") && left.contains("the migration of the network"), "{left}");
-    place.expect(0, &["adopt-procedure", "sdn-to-ovn", "--yes"]).await?;
-    let left = place.expect(0, &["leftovers"]).await?;
+    harness.expect(0, &["adopt-procedure", "sdn-to-ovn", "--yes"]).await?;
+    let left = harness.expect(0, &["leftovers"]).await?;
     ensure!(left.contains("no temporary changes are left") && paused() == 0, "{} checks are paused: {left}", paused());
-    place.judge()
+    harness.verify()
 }

@@ -5,10 +5,10 @@ use windlass_sim::ClusterShape;
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::hazards::{self, NETWORK};
 use windlass_sim::shape::CniPlugin;
-use windlass_tests::{Ending, Stage, on_paused_time};
+use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
 /// What comes of it.
-enum Comes {
+enum Expected {
     /// The plan names it, and so does the run, before its first change.
     Refused(&'static str),
     /// A person is asked at this gate before the first change, in these words.
@@ -23,9 +23,9 @@ enum Comes {
     Parks(&'static [&'static str]),
 }
 
-use Comes::{Asks, AsksLate, Parks, Passes, Refused, Told};
+use Expected::{Asks, AsksLate, Parks, Passes, Refused, Told};
 
-const TABLE: &[(u8, Comes)] = &[
+const TABLE: &[(u8, Expected)] = &[
     (36, Refused("a live migration was requested")),
     (37, AsksLate("retry-prepared", &["the migration to OVN-Kubernetes was withdrawn"])),
     (38, Refused("pool worker is paused: its nodes would not be prepared")),
@@ -59,7 +59,7 @@ const TABLE: &[(u8, Comes)] = &[
     (49, Told("153 nodes: the vendor asks to be contacted")),
 ];
 
-async fn wrong(number: u8, comes: &Comes) -> Option<String> {
+async fn deviations(number: u8, comes: &Expected) -> Option<String> {
     let mut shape = ClusterShape { health_check_minutes: None, ..ClusterShape::default() }.with_nodes("3+2").expect("a shape");
     let hazard = hazards::numbered(number).expect("a hazard");
     (hazard.apply)(&mut shape);
@@ -68,54 +68,55 @@ async fn wrong(number: u8, comes: &Comes) -> Option<String> {
         CniPlugin::Sdn | CniPlugin::Ovn => ("sdn-to-ovn", json!({})),
     };
     let scenario = (hazard.scenario)().resolved(&shape).expect("it names what there is");
-    let stage = Stage::new(workflow, shape, scenario);
-    let plan = stage.plan(&input).await.expect("a plan");
+    let cluster = TestCluster::new(workflow, shape, scenario);
+    let plan = cluster.plan(&input).await.expect("a plan");
     if let Told(part) = comes {
-        let told = plan.blockers.is_empty() && plan.warnings.iter().any(|line| line.contains(part));
-        return (!told).then(|| format!("F{number}: the plan warns of {:?}, and refuses {:?}", plan.warnings, plan.blockers));
+        let reported = plan.blockers.is_empty() && plan.warnings.iter().any(|line| line.contains(part));
+        return (!reported).then(|| format!("F{number}: the plan warns of {:?}, and refuses {:?}", plan.warnings, plan.blockers));
     }
     let planned = plan.blockers.join("\n");
     let approvals = ["etcd-backup", "prepare-nodes", "switch-network", "clean-up-kuryr"].map(str::to_owned);
-    stage.start(&input, &approvals, None, None).await.expect("the stage works");
+    cluster.start(&input, &approvals, None, None).await.expect("the stage works");
     if let AsksLate(gate, parts) = comes {
-        return asks_late(number, &stage, gate, parts).await;
+        return asks_late(number, &cluster, gate, parts).await;
     }
-    let (ending, said) = (stage.ending(), stage.said().join("\n"));
+    let (ending, output) = (cluster.ending(), cluster.progress_log().join("\n"));
     let right = match comes {
         Refused(part) => {
-            let refused = matches!(&ending, Ending::Failed(error) if error.contains(part));
-            refused && planned.contains(part) && stage.effects().is_empty()
+            let refused = matches!(&ending, RunOutcome::Failed(error) if error.contains(part));
+            refused && planned.contains(part) && cluster.effects().is_empty()
         }
         Asks(gate, part) => {
-            ending == Ending::AtGates(vec![(*gate).to_owned()])
-                && stage.question(gate).contains(part)
-                && stage.effects().is_empty()
+            ending == RunOutcome::AtGates(vec![(*gate).to_owned()])
+                && cluster.gate_text(gate).contains(part)
+                && cluster.effects().is_empty()
         }
         Told(_) | AsksLate(..) => false,
-        Passes(part) => ending == Ending::Completed && said.contains(part) && is_whole(&stage),
-        Parks(parts) => matches!(ending, Ending::Parked(_)) && parts.iter().all(|part| said.contains(part)),
+        Passes(part) => ending == RunOutcome::Completed && output.contains(part) && is_whole(&cluster),
+        Parks(parts) => matches!(ending, RunOutcome::Parked(_)) && parts.iter().all(|part| output.contains(part)),
     };
-    (!right).then(|| format!("F{number}: {ending:?}; the plan: {planned}; last failure: {}", stage.last_failure()))
+    (!right).then(|| format!("F{number}: {ending:?}; the plan: {planned}; last failure: {}", cluster.last_failure()))
 }
 
 /// Each host was told to reboot once, and nothing of Kuryr's is left in a cloud.
-fn is_whole(stage: &Stage) -> bool {
-    let nodes = stage.sim.reboot_counts().len();
-    let told = stage.effects().iter().filter(|effect| effect.contains("/exec?")).count();
-    told == nodes && stage.sim.openstack().is_none_or(|cloud| CloudBaseline::left_of_kuryr(cloud).is_empty())
+fn is_whole(cluster: &TestCluster) -> bool {
+    let nodes = cluster.sim.reboot_counts().len();
+    let reported = cluster.effects().iter().filter(|effect| effect.contains("/exec?")).count();
+    reported == nodes && cluster.sim.openstack().is_none_or(|cloud| CloudBaseline::left_of_kuryr(cloud).is_empty())
 }
 
-async fn asks_late(number: u8, stage: &Stage, beginning: &str, parts: &[&str]) -> Option<String> {
-    let Ending::AtGates(gates) = stage.ending() else {
-        return Some(format!("F{number}: nobody is asked: {:?}; last failure: {}", stage.ending(), stage.last_failure()));
+async fn asks_late(number: u8, cluster: &TestCluster, beginning: &str, parts: &[&str]) -> Option<String> {
+    let RunOutcome::AtGates(gates) = cluster.ending() else {
+        return Some(format!("F{number}: no gate is open: {:?}; last failure: {}", cluster.ending(), cluster.last_failure()));
     };
     let [gate] = gates.as_slice() else { return Some(format!("F{number}: several gates are open: {gates:?}")) };
-    let question = stage.question(gate);
+    let question = cluster.gate_text(gate);
     if !gate.starts_with(beginning) || !parts.iter().all(|part| question.contains(part)) {
         return Some(format!("F{number}: at {gate} a person reads: {question}"));
     }
-    stage.approve(gate).await.expect("the stage works");
-    (stage.ending() != Ending::Completed).then(|| format!("F{number}, approved: {:?}; {}", stage.ending(), stage.last_failure()))
+    cluster.approve(gate).await.expect("the stage works");
+    (cluster.ending() != RunOutcome::Completed)
+        .then(|| format!("F{number}, approved: {:?}; {}", cluster.ending(), cluster.last_failure()))
 }
 
 /// Seen to fail with a namespace of which only its own finalizers are told.
@@ -125,7 +126,7 @@ fn each_hazard_is_refused_asked_about_or_said() {
     assert_eq!(shown, TABLE.iter().map(|(number, _)| *number).collect::<Vec<_>>());
     let mut all = Vec::new();
     for (number, comes) in TABLE {
-        on_paused_time(async { all.extend(wrong(*number, comes).await) });
+        on_paused_time(async { all.extend(deviations(*number, comes).await) });
     }
     assert!(all.is_empty(), "{}", all.join("\n"));
 }

@@ -18,9 +18,11 @@ use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, CommandId
 use windlass_sim::Scenario;
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::{CLUSTEROPERATORS, NETWORKS_OPERATOR};
-use windlass_tests::migration::{by_ssh, each_rebooted, live, migrated, owed_if_begun, stage_of, to_ovn, to_sdn};
+use windlass_tests::migration::{
+    assert_each_rebooted, assert_migrated, assert_revert_pending_if_started, by_ssh, cluster_for, live, to_ovn, to_sdn,
+};
 use windlass_tests::{
-    Ending, Proof, Stage, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply,
+    Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply,
     on_paused_time, repeat_every_activity,
 };
 
@@ -50,7 +52,7 @@ fn hosts_that_are_told_over_ssh_reboot_once_whatever_reply_is_lost() {
 #[test]
 fn it_survives_an_hour_without_a_worker_after_every_append() {
     let mut proof = proof();
-    proof.around.away = Duration::from_secs(3600);
+    proof.hooks.away = Duration::from_secs(3600);
     crash_at_every_append(&proof);
 }
 
@@ -66,7 +68,7 @@ fn it_survives_the_repeat_of_every_activity() {
 
 #[test]
 fn it_survives_the_failure_of_every_activity() {
-    fail_every_activity(&proof(), owed_if_begun);
+    fail_every_activity(&proof(), assert_revert_pending_if_started);
 }
 
 #[test]
@@ -81,23 +83,23 @@ fn a_migration_that_somebody_else_asked_for_is_taken_back_once_a_person_agrees()
         let Proof { workflow, input, approvals, mut shape, .. } = proof();
         // A health check would replace nodes that take long to boot for somebody else.
         shape.health_check_minutes = None;
-        let stage = Stage::new(workflow, shape, Scenario::default());
-        let wish = |operator: &mut Value| operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
-        stage.sim.store().modify(&NETWORKS_OPERATOR, None, "cluster", wish).expect("it is there");
-        stage.sim.clock().sleep(Duration::from_secs(12 * 3600)).await;
-        let each = |times: usize| stage.sim.reboot_counts().values().all(|found| *found == times);
-        assert!(each(1), "all nodes are prepared: {:?}", stage.sim.reboot_counts());
-        stage.start(&input, &approvals, None, None).await.expect("the stage works");
-        assert_eq!(stage.ending(), Ending::AtGates(vec!["take-back-migration".to_owned()]));
-        assert!(each(1) && stage.effects().is_empty(), "nothing happens before: {:?}", stage.effects());
+        let cluster = TestCluster::new(workflow, shape, Scenario::default());
+        let desired = |operator: &mut Value| operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
+        cluster.sim.store().modify(&NETWORKS_OPERATOR, None, "cluster", desired).expect("it is there");
+        cluster.sim.clock().sleep(Duration::from_secs(12 * 3600)).await;
+        let each = |times: usize| cluster.sim.reboot_counts().values().all(|found| *found == times);
+        assert!(each(1), "all nodes are prepared: {:?}", cluster.sim.reboot_counts());
+        cluster.start(&input, &approvals, None, None).await.expect("the stage works");
+        assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["take-back-migration".to_owned()]));
+        assert!(each(1) && cluster.effects().is_empty(), "nothing happens before: {:?}", cluster.effects());
         let gate = "take-back-migration".to_owned();
-        stage
+        cluster
             .send(Action::Approve { gate, in_advance: false, seen: None, plan: None })
             .expect("the journal works")
             .expect("the gate is open");
-        stage.resume(None).await.expect("the stage works");
-        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-        assert!(each(4), "prepared, taken back, prepared, switched: {:?}", stage.sim.reboot_counts());
+        cluster.resume(None).await.expect("the stage works");
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        assert!(each(4), "prepared, taken back, prepared, switched: {:?}", cluster.sim.reboot_counts());
     });
 }
 
@@ -107,17 +109,17 @@ fn nodes_are_prepared_and_the_network_is_switched_in_a_window() {
     on_paused_time(async {
         let Proof { workflow, mut input, approvals, shape, .. } = proof();
         input["windows"] = json!({"zone": "Europe/Berlin", "slots": [{"days": ["sat"], "from": "22:00", "until": "06:00"}]});
-        let stage = Stage::new(workflow, shape, Scenario::default());
-        stage.start(&input, &approvals, None, None).await.expect("the stage works");
-        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-        let records = stage.sim.audit().records();
+        let cluster = TestCluster::new(workflow, shape, Scenario::default());
+        cluster.start(&input, &approvals, None, None).await.expect("the stage works");
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        let records = cluster.sim.audit().records();
         let at = |part: &str| records.iter().find(|record| record.path.contains(part)).expect("it was written").at;
         let (prepared, switched) = (at("operator.openshift.io/v1/networks"), at("config.openshift.io/v1/networks"));
         let opens = prepared.date_naive().weekday() == Weekday::Sat && prepared.hour() >= 21;
         assert!(opens && prepared < switched, "prepared at {prepared}, switched at {switched}");
         // 22 o'clock in Berlin is 21 in the winter's UTC; the outage takes 90 minutes in nine of ten cases.
         assert!(switched.hour() >= 21 || switched.hour() < 4, "switched at {switched}");
-        migrated(&stage);
+        assert_migrated(&cluster);
     });
 }
 
@@ -135,21 +137,21 @@ fn packets_that_do_not_fit_one_host_stop_the_migration_before_anything_changes()
                 "status": {"currentState": current}})
         };
         shape.objects.extend([of_host("worker-0", 9001), of_host("worker-1", 8899)]);
-        let stage = Stage::new(workflow, shape, Scenario::default());
-        stage.start(&input, &approvals, None, None).await.expect("the stage works");
-        let Ending::Failed(why) = stage.ending() else { panic!("{:?}", stage.ending()) };
+        let cluster = TestCluster::new(workflow, shape, Scenario::default());
+        cluster.start(&input, &approvals, None, None).await.expect("the stage works");
+        let RunOutcome::Failed(why) = cluster.ending() else { panic!("{:?}", cluster.ending()) };
         assert!(why.contains("an MTU of 8800 is too large for worker-1") && why.contains("--mtu 8799"), "{why}");
-        assert_eq!(stage.effects(), Vec::<String>::new());
+        assert_eq!(cluster.effects(), Vec::<String>::new());
     });
 }
 
 /// Lets the first host that is to be told not be told for as many attempts.
-struct CantBeTold {
+struct UnreachableHost {
     host: OnceLock<CommandId>,
     attempts: AtomicUsize,
 }
 
-impl AttemptHook for CantBeTold {
+impl AttemptHook for UnreachableHost {
     fn before(&self, info: &AttemptInfo) -> Before {
         let is_meant = info.activity == "arm-reboot" && *self.host.get_or_init(|| info.attempt.command) == info.attempt.command;
         if is_meant && self.attempts.fetch_sub(1, Ordering::Relaxed) > 0 {
@@ -164,12 +166,12 @@ impl AttemptHook for CantBeTold {
 fn a_host_that_cannot_be_told_holds_no_other_up() {
     on_paused_time(async {
         let Proof { workflow, input, approvals, shape, .. } = proof();
-        let stage = Stage::new(workflow, shape, Scenario::default());
-        let hook = CantBeTold { host: OnceLock::new(), attempts: AtomicUsize::new(30) };
-        stage.start(&input, &approvals, None, Some(Arc::new(hook))).await.expect("the stage works");
-        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-        migrated(&stage);
-        let reboots = stage.sim.reboots();
+        let cluster = TestCluster::new(workflow, shape, Scenario::default());
+        let hook = UnreachableHost { host: OnceLock::new(), attempts: AtomicUsize::new(30) };
+        cluster.start(&input, &approvals, None, Some(Arc::new(hook))).await.expect("the stage works");
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        assert_migrated(&cluster);
+        let reboots = cluster.sim.reboots();
         let [.., before, last] = reboots.as_slice() else { panic!("{reboots:?}") };
         assert_eq!(last.node, "worker-0");
         assert!(last.at - before.at > TimeDelta::minutes(5), "the others did not wait: {reboots:?}");
@@ -177,12 +179,12 @@ fn a_host_that_cannot_be_told_holds_no_other_up() {
 }
 
 /// Notes after how many appends pods were looked at first.
-struct Looked {
+struct FirstPodCheck {
     journal: MemoryJournal,
     after: OnceLock<u64>,
 }
 
-impl AttemptHook for Looked {
+impl AttemptHook for FirstPodCheck {
     fn before(&self, info: &AttemptInfo) -> Before {
         if info.activity == "await-pods" {
             self.after.get_or_init(|| self.journal.appends());
@@ -200,17 +202,17 @@ fn a_node_that_may_reboot_again_does_so_once_whatever_append_the_worker_dies_at(
             let Proof { workflow, input, mut approvals, shape, .. } = proof();
             approvals.push("reboot-again".to_owned());
             let stranded = WorldFault::PodsStranded { when: When::default(), node: "worker-0".to_owned() };
-            let stage = Stage::new(workflow, shape, Scenario { world: vec![stranded], ..Scenario::default() });
-            let looked = Arc::new(Looked { journal: stage.journal.clone(), after: OnceLock::new() });
-            stage.start(&input, &approvals, crash_after, Some(looked.clone())).await.expect("the stage works");
-            if stage.ending() != Ending::Completed {
-                stage.resume(None).await.expect("the stage works");
+            let cluster = TestCluster::new(workflow, shape, Scenario { world: vec![stranded], ..Scenario::default() });
+            let looked = Arc::new(FirstPodCheck { journal: cluster.journal.clone(), after: OnceLock::new() });
+            cluster.start(&input, &approvals, crash_after, Some(looked.clone())).await.expect("the stage works");
+            if cluster.ending() != RunOutcome::Completed {
+                cluster.resume(None).await.expect("the stage works");
             }
-            assert_eq!(stage.ending(), Ending::Completed, "{crash_after:?}: {}", stage.last_failure());
-            for (node, times) in stage.sim.reboot_counts() {
+            assert_eq!(cluster.ending(), RunOutcome::Completed, "{crash_after:?}: {}", cluster.last_failure());
+            for (node, times) in cluster.sim.reboot_counts() {
                 assert_eq!(times, if node == "worker-0" { 3 } else { 2 }, "{crash_after:?}: {node}");
             }
-            (looked.after.get().copied(), stage.journal.appends())
+            (looked.after.get().copied(), cluster.journal.appends())
         })
     };
     let (first, appends) = run(None);
@@ -225,15 +227,15 @@ fn nodes_reboot_as_often_as_the_plan_says_on_small_and_large_clusters() {
         for mut proof in [to_ovn(), to_sdn(), live(to_ovn()), live(to_sdn())] {
             proof.shape = proof.shape.with_nodes(nodes).unwrap();
             on_paused_time(async {
-                let stage = stage_of(&proof);
+                let cluster = cluster_for(&proof);
                 let what = format!("{} {} on {nodes}", proof.workflow, proof.input);
-                let facts = stage.plan(&proof.input).await.unwrap().facts;
+                let facts = cluster.plan(&proof.input).await.unwrap().facts;
                 let planned =
                     facts.iter().find_map(|fact| fact.strip_prefix("reboots: ")?.strip_suffix(" per node")?.parse().ok());
-                stage.start(&proof.input, &proof.approvals, None, None).await.unwrap();
-                assert_eq!(stage.ending(), Ending::Completed, "{what}: {}", stage.last_failure());
-                each_rebooted(&stage.sim, planned.unwrap(), &what);
-                (proof.around.after)(&stage).await;
+                cluster.start(&proof.input, &proof.approvals, None, None).await.unwrap();
+                assert_eq!(cluster.ending(), RunOutcome::Completed, "{what}: {}", cluster.last_failure());
+                assert_each_rebooted(&cluster.sim, planned.unwrap(), &what);
+                (proof.hooks.after)(&cluster).await;
             });
         }
     }
@@ -243,16 +245,16 @@ fn nodes_reboot_as_often_as_the_plan_says_on_small_and_large_clusters() {
 fn hosts_reboot_one_after_the_other_if_an_interval_is_given() {
     on_paused_time(async {
         let mut proof = proof();
-        let stage = stage_of(&proof);
+        let cluster = cluster_for(&proof);
         let outage =
-            async |input: &Value| stage.plan(input).await.unwrap().facts.into_iter().find(|fact| fact.starts_with("outage"));
+            async |input: &Value| cluster.plan(input).await.unwrap().facts.into_iter().find(|fact| fact.starts_with("outage"));
         let at_once = outage(&proof.input).await;
         proof.input["reboot_interval_seconds"] = json!(1200);
         assert!(outage(&proof.input).await > at_once);
-        stage.start(&proof.input, &proof.approvals, None, None).await.unwrap();
-        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-        migrated(&stage);
-        let reboots = stage.sim.reboots();
+        cluster.start(&proof.input, &proof.approvals, None, None).await.unwrap();
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        assert_migrated(&cluster);
+        let reboots = cluster.sim.reboots();
         assert!(reboots[5..].windows(2).all(|two| two[1].at - two[0].at > TimeDelta::minutes(15)), "{reboots:?}");
     });
 }
@@ -262,22 +264,22 @@ fn hosts_reboot_one_after_the_other_if_an_interval_is_given() {
 fn whatever_holds_the_network_operator_up_is_shown_within_a_minute() {
     let check = |reason: &str, ends: bool, expect: &str| {
         on_paused_time(async {
-            let stage = stage_of(&proof());
-            stage.sim.clock().sleep(Duration::from_secs(60)).await;
+            let cluster = cluster_for(&proof());
+            cluster.sim.clock().sleep(Duration::from_secs(60)).await;
             let status = if reason.is_empty() { "False" } else { "True" };
             let degraded = json!([{"type": "Degraded", "status": status, "reason": reason, "message": "the quay is closed"}]);
-            stage
+            cluster
                 .sim
                 .store()
                 .modify(&CLUSTEROPERATORS, None, "network", |found| found["status"]["conditions"] = degraded)
                 .unwrap();
-            let (tell, told) = std::sync::mpsc::channel();
+            let (tell, reported) = std::sync::mpsc::channel();
             let wait = AwaitNetworkOperator { applied: NetworkPlugin::OvnKubernetes, migration: None };
-            let wait = stage.run_alone(wait, move |line| tell.send(line).unwrap());
+            let wait = cluster.run_alone(wait, move |line| tell.send(line).unwrap());
             let ended = tokio::time::timeout(Duration::from_secs(60), wait).await.ok();
             assert_eq!(ended.is_some(), ends, "{reason}");
-            let said = ended.map_or_else(|| told.try_iter().collect(), |ended| ended.unwrap_err().message);
-            assert!(said.contains(expect), "{reason}: {said}");
+            let output = ended.map_or_else(|| reported.try_iter().collect(), |ended| ended.unwrap_err().message);
+            assert!(output.contains(expect), "{reason}: {output}");
         });
     };
     for reason in ["InvalidOperatorConfig", "InvalidClusterConfig", "NetworkTypeMigrationFailed"] {

@@ -8,11 +8,11 @@ use windlass_activities::network::operator::PrepareMigration;
 use windlass_activities::network::settings::{Features, OvnSettings};
 use windlass_sim::store::resources::NETWORKS_OPERATOR;
 use windlass_tests::migration::{
-    OPERATOR, adopt_after_every_cancel, each_rebooted, migrated_to_sdn, owed_if_begun, patch_by_hand, pause_by_hand, stage_of,
-    to_sdn,
+    OPERATOR, adopt_after_every_cancel, assert_each_rebooted, assert_migrated_to_sdn, assert_revert_pending_if_started,
+    cluster_for, patch_by_hand, pause_by_hand, to_sdn,
 };
 use windlass_tests::{
-    Ending, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply, on_paused_time,
+    RunOutcome, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply, on_paused_time,
     repeat_every_activity,
 };
 
@@ -24,7 +24,7 @@ fn it_survives_a_crash_at_every_append() {
 #[test]
 fn it_survives_an_hour_without_a_worker_after_every_append() {
     let mut proof = to_sdn();
-    proof.around.away = Duration::from_secs(3600);
+    proof.hooks.away = Duration::from_secs(3600);
     crash_at_every_append(&proof);
 }
 
@@ -40,7 +40,7 @@ fn it_survives_the_repeat_of_every_activity() {
 
 #[test]
 fn it_survives_the_failure_of_every_activity() {
-    fail_every_activity(&to_sdn(), owed_if_begun);
+    fail_every_activity(&to_sdn(), assert_revert_pending_if_started);
 }
 
 #[test]
@@ -53,18 +53,18 @@ fn it_survives_the_loss_of_every_reply() {
 #[test]
 fn pools_are_paused_from_before_the_request_until_every_node_has_rebooted() {
     on_paused_time(async {
-        let stage = stage_of(&to_sdn());
+        let cluster = cluster_for(&to_sdn());
         let input = json!({"settings": {"mtu": 1300, "vxlan_port": 4790}});
-        stage.start(&input, &[], None, None).await.unwrap();
+        cluster.start(&input, &[], None, None).await.unwrap();
         for gate in ["etcd-backup", "switch-network"] {
-            assert_eq!((stage.ending(), stage.effects()), (Ending::AtGates(vec![gate.to_owned()]), Vec::new()));
-            stage.approve(gate).await.unwrap();
+            assert_eq!((cluster.ending(), cluster.effects()), (RunOutcome::AtGates(vec![gate.to_owned()]), Vec::new()));
+            cluster.approve(gate).await.unwrap();
         }
-        assert_eq!(stage.ending(), Ending::AtGates(vec!["prepare-nodes".to_owned()]), "{}", stage.last_failure());
-        each_rebooted(&stage.sim, 1, "switched");
-        stage.approve("prepare-nodes").await.unwrap();
-        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-        migrated_to_sdn(&stage.sim);
+        assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["prepare-nodes".to_owned()]), "{}", cluster.last_failure());
+        assert_each_rebooted(&cluster.sim, 1, "switched");
+        cluster.approve("prepare-nodes").await.unwrap();
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        assert_migrated_to_sdn(&cluster.sim);
 
         let order = [
             r#""paused":true"#,
@@ -75,10 +75,10 @@ fn pools_are_paused_from_before_the_request_until_every_node_has_rebooted() {
             r#""migration":null"#,
         ];
         let mut seen: Vec<_> =
-            stage.effects().iter().filter_map(|effect| order.into_iter().find(|part| effect.contains(part))).collect();
+            cluster.effects().iter().filter_map(|effect| order.into_iter().find(|part| effect.contains(part))).collect();
         seen.dedup();
         assert_eq!(seen, order);
-        let operator = stage.sim.store().get(&NETWORKS_OPERATOR, None, "cluster").unwrap();
+        let operator = cluster.sim.store().get(&NETWORKS_OPERATOR, None, "cluster").unwrap();
         let settings = &operator["spec"]["defaultNetwork"]["openshiftSDNConfig"];
         assert_eq!((&settings["mtu"], &settings["vxlanPort"]), (&json!(1300), &json!(4790)));
     });
@@ -88,13 +88,13 @@ fn pools_are_paused_from_before_the_request_until_every_node_has_rebooted() {
 #[test]
 fn the_request_is_refused_while_a_pool_is_not_paused() {
     on_paused_time(async {
-        let stage = stage_of(&to_sdn());
-        pause_by_hand(&stage, "master", true).await;
+        let cluster = cluster_for(&to_sdn());
+        pause_by_hand(&cluster, "master", true).await;
         let request =
             PrepareMigration { to: NetworkPlugin::OpenShiftSdn, features: Features::default(), settings: OvnSettings::default() };
-        let error = stage.run_alone(request, |_| {}).await.unwrap_err();
+        let error = cluster.run_alone(request, |_| {}).await.unwrap_err();
         assert!(error.message.starts_with("pool worker is not paused"), "{error}");
-        assert_eq!(stage.effects().len(), 1);
+        assert_eq!(cluster.effects().len(), 1);
     });
 }
 
@@ -110,18 +110,18 @@ fn a_rollback_that_was_requested_without_the_pause_is_adopted_once_the_pools_are
         let mut proof = to_sdn();
         proof.shape.health_check_minutes = None;
         proof.approvals.push("adopt".to_owned());
-        let stage = stage_of(&proof);
-        patch_by_hand(&stage, OPERATOR, json!({"spec": {"migration": {"networkType": "OpenShiftSDN"}}})).await;
-        stage.sim.clock().sleep(Duration::from_secs(1800)).await;
+        let cluster = cluster_for(&proof);
+        patch_by_hand(&cluster, OPERATOR, json!({"spec": {"migration": {"networkType": "OpenShiftSDN"}}})).await;
+        cluster.sim.clock().sleep(Duration::from_secs(1800)).await;
         let input = json!({"adopt": true});
-        let blockers = stage.blockers(&input).await.unwrap();
+        let blockers = cluster.blockers(&input).await.unwrap();
         assert!(blockers.len() == 2 && blockers[0].contains("oc patch mcp/master"), "{blockers:?}");
         for pool in ["master", "worker"] {
-            pause_by_hand(&stage, pool, true).await;
+            pause_by_hand(&cluster, pool, true).await;
         }
-        stage.start(&input, &proof.approvals, None, None).await.unwrap();
-        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-        migrated_to_sdn(&stage.sim);
+        cluster.start(&input, &proof.approvals, None, None).await.unwrap();
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        assert_migrated_to_sdn(&cluster.sim);
     });
 }
 
@@ -129,14 +129,14 @@ fn a_rollback_that_was_requested_without_the_pause_is_adopted_once_the_pools_are
 fn the_migration_that_led_here_is_ended_first_without_a_reboot() {
     on_paused_time(async {
         let proof = to_sdn();
-        let stage = stage_of(&proof);
-        patch_by_hand(&stage, OPERATOR, json!({"spec": {"migration": {"networkType": "OVNKubernetes"}}})).await;
-        stage.sim.clock().sleep(Duration::from_secs(600)).await;
-        assert!(stage.plan(&proof.input).await.unwrap().facts.contains(&"reboots: 2 per node".to_owned()));
-        stage.start(&proof.input, &proof.approvals, None, None).await.unwrap();
-        assert!(stage.question("take-back-migration").contains("No node reboots"));
-        stage.approve("take-back-migration").await.unwrap();
-        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-        migrated_to_sdn(&stage.sim);
+        let cluster = cluster_for(&proof);
+        patch_by_hand(&cluster, OPERATOR, json!({"spec": {"migration": {"networkType": "OVNKubernetes"}}})).await;
+        cluster.sim.clock().sleep(Duration::from_secs(600)).await;
+        assert!(cluster.plan(&proof.input).await.unwrap().facts.contains(&"reboots: 2 per node".to_owned()));
+        cluster.start(&proof.input, &proof.approvals, None, None).await.unwrap();
+        assert!(cluster.gate_text("take-back-migration").contains("No node reboots"));
+        cluster.approve("take-back-migration").await.unwrap();
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        assert_migrated_to_sdn(&cluster.sim);
     });
 }

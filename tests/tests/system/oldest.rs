@@ -15,11 +15,11 @@ use windlass_engine::{Event, Record};
 use windlass_sim::audit::AuditRecord;
 use windlass_sim::check::ClusterBaseline;
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{Stage, on_paused_time};
+use windlass_tests::{TestCluster, on_paused_time};
 
 /// How the cluster began.
 #[derive(Deserialize)]
-struct Began {
+struct InitialState {
     at: DateTime<Utc>,
     seed: u64,
 }
@@ -28,7 +28,7 @@ fn kept() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("histories/eus-update-r1-half-way")
 }
 
-fn began() -> Began {
+fn began() -> InitialState {
     let text = std::fs::read_to_string(kept().join("cluster.json")).expect("it is kept");
     serde_json::from_str(&text).expect("it says how the cluster began")
 }
@@ -52,10 +52,10 @@ fn without_preconditions(mut body: Value) -> Value {
 }
 
 /// Writes the same at the same times.
-async fn write_again(stage: &Stage, writes: Vec<AuditRecord>) {
-    let client = kube::Client::new(stage.sim.service(), "default");
+async fn write_again(cluster: &TestCluster, writes: Vec<AuditRecord>) {
+    let client = kube::Client::new(cluster.sim.service(), "default");
     for write in writes {
-        stage.sim.clock().sleep_until(write.at).await;
+        cluster.sim.clock().sleep_until(write.at).await;
         let (method, content) = match (write.verb.as_str(), &write.body) {
             ("patch", Value::Array(_)) => ("PATCH", "application/json-patch+json"),
             ("patch", _) => ("PATCH", "application/merge-patch+json"),
@@ -66,8 +66,8 @@ async fn write_again(stage: &Stage, writes: Vec<AuditRecord>) {
         };
         let body = without_preconditions(write.body).to_string().into_bytes();
         let request = http::Request::builder().method(method).uri(&write.path).header("content-type", content).body(body);
-        let said = client.request::<Value>(request.expect("it is a request")).await;
-        assert!(said.is_ok(), "{} {} at {}: {said:?}", write.verb, write.path, write.at);
+        let output = client.request::<Value>(request.expect("it is a request")).await;
+        assert!(output.is_ok(), "{} {} at {}: {output:?}", write.verb, write.path, write.at);
     }
 }
 
@@ -93,25 +93,26 @@ const WHILE: Duration = Duration::from_secs(60);
 #[test]
 fn a_run_of_the_oldest_build_comes_to_its_end() {
     on_paused_time(async {
-        let Began { at, seed } = began();
+        let InitialState { at, seed } = began();
         let shape = ClusterShape { seed, ..ClusterShape::default() };
-        let stage = Stage::beginning_at(at, "eus-update", shape, Scenario::default());
-        let before = ClusterBaseline::of(&stage.sim);
-        write_again(&stage, writes()).await;
+        let cluster = TestCluster::beginning_at(at, "eus-update", shape, Scenario::default());
+        let before = ClusterBaseline::of(&cluster.sim);
+        write_again(&cluster, writes()).await;
         let dir = tempfile::tempdir().expect("a temporary folder");
         copy_of_log(dir.path());
         let left = history(dir.path());
         let last = left.last().expect("it has events").at.to_datetime();
-        stage.sim.clock().sleep_until(last + WHILE).await;
-        let journal = DiskJournal::open(dir.path(), stage.clock(), JournalOptions::default()).expect("it opens");
-        stage.drive(Box::new(journal) as Box<dyn Journal>, None, None).await.expect("the stage works");
+        cluster.sim.clock().sleep_until(last + WHILE).await;
+        let journal = DiskJournal::open(dir.path(), cluster.clock(), JournalOptions::default()).expect("it opens");
+        cluster.drive(Box::new(journal) as Box<dyn Journal>, None, None).await.expect("the stage works");
         let whole = history(dir.path());
         assert!(whole.starts_with(&left), "nothing that was recorded is changed");
         let end = whole.last().map(|record| &record.event);
         assert!(matches!(end, Some(Event::RunCompleted { .. })), "{end:?}");
-        let violations = [before.check_update(&stage.sim, &["4.17.11", "4.18.5"]), before.check_reverted(&stage.sim)].concat();
+        let violations =
+            [before.check_update(&cluster.sim, &["4.17.11", "4.18.5"]), before.check_reverted(&cluster.sim)].concat();
         assert!(violations.is_empty(), "{violations:?}");
-        let effects = stage.effects();
+        let effects = cluster.effects();
         assert_eq!(effects.iter().collect::<BTreeSet<_>>().len(), effects.len(), "each effect once: {effects:#?}");
     });
 }

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use windlass_sim::ClusterShape;
 use windlass_sim::kube_ovn::{KubeOvnShape, MemberSelection, OvnDb};
 use windlass_tests::{
-    Around, Ending, Proof, Stage, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply,
-    repeat_every_activity,
+    Hooks, Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect, fail_every_activity,
+    lose_every_reply, repeat_every_activity,
 };
 
 /// Three members, and nodes that may become one.
@@ -25,11 +25,11 @@ fn proof(workflow: &'static str, input: Value) -> Proof {
         input,
         approvals: vec![format!("kick-{node}")],
         shape: shape("1.13.2"),
-        around: Around {
-            before: |stage| async { remember(stage, "before").await }.boxed_local(),
-            after: |stage| whole(stage).boxed_local(),
-            effect: lasting,
-            ..Around::default()
+        hooks: Hooks {
+            before: |cluster| async { remember(cluster, "before").await }.boxed_local(),
+            after: |cluster| assert_healthy(cluster).boxed_local(),
+            effect: normalize_write,
+            ..Hooks::default()
         },
     }
 }
@@ -64,7 +64,7 @@ fn replace_with_switch() -> Proof {
 }
 
 /// A look at a disk may be repeated, and a kick may go to any member's pod; pods have other names in each run.
-fn lasting(effect: &str) -> Option<String> {
+fn normalize_write(effect: &str) -> Option<String> {
     if let Some((_, command)) = effect.split_once("/exec?") {
         let words = command.split(['&', ' ']).filter_map(|word| word.strip_prefix("command="));
         return Some(words.collect::<Vec<_>>().join(" "));
@@ -78,8 +78,8 @@ fn lasting(effect: &str) -> Option<String> {
 }
 
 /// Writes a name into both databases.
-async fn remember(stage: &Stage, what: &str) {
-    let kube_ovn = stage.sim.kube_ovn().expect("a Kube-OVN cluster");
+async fn remember(cluster: &TestCluster, what: &str) {
+    let kube_ovn = cluster.sim.kube_ovn().expect("a Kube-OVN cluster");
     for (tool, verb) in [("ovn-nbctl", "ls-add"), ("ovn-sbctl", "chassis-add")] {
         let mut written = false;
         for node in kube_ovn.central_nodes() {
@@ -94,10 +94,10 @@ async fn remember(stage: &Stage, what: &str) {
 }
 
 /// Every member is in both databases, caught up; what was written before is there; nothing was taken out twice.
-async fn whole(stage: &Stage) {
-    let kube_ovn = stage.sim.kube_ovn().expect("a Kube-OVN cluster");
+async fn assert_healthy(cluster: &TestCluster) {
+    let kube_ovn = cluster.sim.kube_ovn().expect("a Kube-OVN cluster");
     // Pods that were started last become ready.
-    stage.sim.clock().sleep(Duration::from_secs(120)).await;
+    cluster.sim.clock().sleep(Duration::from_secs(120)).await;
     assert_eq!(kube_ovn.violations().await, Vec::<String>::new());
     for node in kube_ovn.central_nodes() {
         let list = kube_ovn.exec(&node, &["ovn-nbctl", "--no-leader-only", "ls-list"]).await.expect("a running pod");
@@ -128,7 +128,7 @@ fn an_exchange_survives_the_repeat_of_every_activity() {
 
 #[test]
 fn an_exchange_survives_the_failure_of_every_activity() {
-    fail_every_activity(&replace_with_switch(), owed_if_begun);
+    fail_every_activity(&replace_with_switch(), assert_revert_pending_if_started);
 }
 
 #[test]
@@ -153,11 +153,11 @@ fn pods_restarted_one_by_one_survive_a_crash_at_every_append() {
 }
 
 /// From the first write to the last the change is on record as owed.
-fn owed_if_begun(stage: &Stage, what: &str) {
-    let held: Vec<String> = stage.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
-    let kube_ovn = stage.sim.kube_ovn().expect("a Kube-OVN cluster");
-    let begun = !kube_ovn.accepted_kicks().is_empty();
-    let completed = stage.ending() == Ending::Completed;
+fn assert_revert_pending_if_started(cluster: &TestCluster, what: &str) {
+    let held: Vec<String> = cluster.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
+    let kube_ovn = cluster.sim.kube_ovn().expect("a Kube-OVN cluster");
+    let started = !kube_ovn.accepted_kicks().is_empty();
+    let completed = cluster.ending() == RunOutcome::Completed;
     assert!(!completed || held.is_empty(), "{what}: done, and still owed: {held:?}");
-    assert!(!begun || completed || !held.is_empty(), "{what}: begun, not done, and not owed");
+    assert!(!started || completed || !held.is_empty(), "{what}: begun, not done, and not owed");
 }

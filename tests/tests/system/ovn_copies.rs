@@ -9,8 +9,8 @@ use windlass_activities::ovn::Database;
 use windlass_activities::ovn::OvnNamespace;
 use windlass_activities::ovn::backup::BackUpDatabase;
 use windlass_sim::kube_ovn::real::RealSettings;
+use windlass_tests::ovn_harness::OvnHarness;
 use windlass_tests::raft::real_raft;
-use windlass_tests::scene::Scene;
 
 fn tool(words: &[&str]) -> Result<String> {
     let output = Command::new("ovsdb-tool").args(words).output()?;
@@ -31,15 +31,15 @@ fn founded_of(copy: &str, folder: &Path) -> Result<String> {
 #[tokio::test]
 async fn a_database_is_founded_anew_of_its_copy() -> Result<()> {
     let Some(raft) = real_raft(RealSettings::default()) else { return Ok(()) };
-    let scene = Scene::begin_real(raft).await?;
+    let harness = OvnHarness::begin_real(raft).await?;
     for node in ["control-plane-0", "control-plane-1", "control-plane-2"] {
         let words = ["ovn-nbctl", "--timeout=5", "--no-leader-only", "--may-exist", "ls-add", "kept"];
-        let written = scene.kube_ovn().exec(node, &words).await.context("a pod")?;
+        let written = harness.kube_ovn().exec(node, &words).await.context("a pod")?;
         ensure!(written.code == 0, "{}", String::from_utf8_lossy(&written.stderr));
     }
     for database in Database::BOTH {
         let back_up = BackUpDatabase { database, folder: "run-1".to_owned(), namespace: OvnNamespace::default() };
-        let copy = scene.attempt(1, &back_up).await?;
+        let copy = harness.attempt(1, &back_up).await?;
         assert!(copy.evidence.contains(" (follower); "), "{}", copy.evidence);
         assert_eq!(tool(&["db-name", &copy.path])?, database.schema());
         let folder = tempfile::tempdir()?;

@@ -15,7 +15,7 @@ use windlass_engine::FailureKind;
 use windlass_sim::Scenario;
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::PODS;
-use windlass_tests::scene::Scene;
+use windlass_tests::ovn_harness::OvnHarness;
 
 const MARKER: &str = "run-1";
 const ASIDE: &str = "/etc/origin/ovn.windlass-run-1";
@@ -50,13 +50,13 @@ fn aside(node: &str, last: u8) -> MoveDirectoryAside {
 }
 
 /// Our pods that are there, by name.
-fn host_pods(scene: &Scene) -> Vec<Value> {
+fn host_pods(harness: &OvnHarness) -> Vec<Value> {
     let ours = |pod: &Value| pod["metadata"]["labels"]["app.kubernetes.io/managed-by"] == "windlass";
-    scene.sim.store().list(&PODS).into_iter().map(|pod| pod.as_ref().clone()).filter(ours).collect()
+    harness.sim.store().list(&PODS).into_iter().map(|pod| pod.as_ref().clone()).filter(ours).collect()
 }
 
 /// Our requests so far: `create`, `exec`, `delete`.
-fn ours(scene: &Scene) -> Vec<String> {
+fn ours(harness: &OvnHarness) -> Vec<String> {
     let of_host = |(request, body): &(String, Value)| {
         request.contains("windlass-host-") || body["metadata"]["labels"]["app.kubernetes.io/managed-by"] == "windlass"
     };
@@ -64,50 +64,50 @@ fn ours(scene: &Scene) -> Vec<String> {
         let part = request.rsplit('/').next().unwrap_or_default();
         if part == "exec" { "exec".to_owned() } else { request.split(' ').next().unwrap_or_default().to_owned() }
     };
-    scene.writes().into_iter().filter(of_host).map(word).collect()
+    harness.writes().into_iter().filter(of_host).map(word).collect()
 }
 
-fn files(scene: &Scene, node: &str) -> Result<(PathBuf, PathBuf)> {
-    let here = scene.kube_ovn().directory(node).context("a disk")?;
+fn files(harness: &OvnHarness, node: &str) -> Result<(PathBuf, PathBuf)> {
+    let here = harness.kube_ovn().directory(node).context("a disk")?;
     let there = here.with_file_name("ovn.windlass-run-1");
     Ok((here, there))
 }
 
 /// The member on control-plane-2 is one no more, and its pod is gone.
-async fn after_a_removal() -> Result<Scene> {
-    let scene = Scene::begin("1.13.2").await?;
+async fn after_a_removal() -> Result<OvnHarness> {
+    let harness = OvnHarness::begin("1.13.2").await?;
     let node = NodeName::new("control-plane-2");
-    scene.take_out(&node).await?;
-    scene.attempt(5, &RemoveCentralPod { node, address: address(5), namespace: OvnNamespace::default() }).await?;
+    harness.remove_member(&node).await?;
+    harness.attempt(5, &RemoveCentralPod { node, address: address(5), namespace: OvnNamespace::default() }).await?;
     tokio::time::sleep(Duration::from_secs(120)).await;
-    Ok(scene)
+    Ok(harness)
 }
 
 /// Seen to fail with: files that are no databases called stale; the pod left behind.
 #[tokio::test(start_paused = true)]
 async fn a_disk_is_looked_at_and_nothing_is_left_behind() -> Result<()> {
-    let scene = Scene::begin("1.13.2").await?;
-    let (found, _) = scene.insist(1, &look("worker-0", 6)).await?;
+    let harness = OvnHarness::begin("1.13.2").await?;
+    let (found, _) = harness.retry(1, &look("worker-0", 6)).await?;
     assert_eq!((found.stale.len(), found.belongs_to.len()), (0, 0));
-    let (member, _) = files(&scene, "control-plane-1")?;
-    let (worker, _) = files(&scene, "worker-0")?;
+    let (member, _) = files(&harness, "control-plane-1")?;
+    let (worker, _) = files(&harness, "worker-0")?;
     std::fs::create_dir_all(&worker)?;
     std::fs::copy(member.join("ovnnb_db.db"), worker.join("ovnnb_db.db"))?;
     for name in ["ovnsb_db.hdr", "ovnsb_db.db.bak", "notes", ".ovnnb_db.db.~lock~"] {
         std::fs::write(worker.join(name), "")?;
     }
-    let (found, _) = scene.insist(2, &look("worker-0", 6)).await?;
+    let (found, _) = harness.retry(2, &look("worker-0", 6)).await?;
     assert_eq!(found.stale, ["ovnnb_db.db", "ovnsb_db.db.bak", "ovnsb_db.hdr"]);
     assert_eq!(found.belongs_to, ["tcp:[172.18.0.4]:6643"]);
-    assert_eq!(host_pods(&scene), Vec::<Value>::new());
-    assert_eq!(ours(&scene), ["create", "delete", "create", "delete"]);
+    assert_eq!(host_pods(&harness), Vec::<Value>::new());
+    assert_eq!(ours(&harness), ["create", "delete", "create", "delete"]);
 
     // Those of another host are not moved, on whatever node they lie.
-    let wrong = scene.attempt(3, &aside("worker-0", 6)).await.unwrap_err();
+    let wrong = harness.attempt(3, &aside("worker-0", 6)).await.unwrap_err();
     assert_eq!((wrong.kind, wrong.code.as_str()), (FailureKind::Permanent, "wrong-host"));
     assert!(wrong.message.contains("there belong to tcp:[172.18.0.4]:6643"), "{wrong}");
     assert!(worker.join("ovnnb_db.db").exists());
-    assert_eq!(host_pods(&scene), Vec::<Value>::new());
+    assert_eq!(host_pods(&harness), Vec::<Value>::new());
     Ok(())
 }
 
@@ -116,20 +116,20 @@ async fn a_disk_is_looked_at_and_nothing_is_left_behind() -> Result<()> {
 async fn a_directory_is_moved_once_whatever_reply_is_lost() -> Result<()> {
     let effects = [json!("reset_before"), json!("reset_after"), json!({"status": {"code": 504, "applied": true}})];
     for (nth, effect) in (1..=3).flat_map(|nth| effects.iter().map(move |effect| (nth, effect))) {
-        let scene = after_a_removal().await?;
-        let (here, there) = files(&scene, "control-plane-2")?;
+        let harness = after_a_removal().await?;
+        let (here, there) = files(&harness, "control-plane-2")?;
         assert!(here.join("ovnnb_db.db").exists());
-        scene.fault(nth, effect);
-        let (moved, attempts) = scene.insist(6, &aside("control-plane-2", 5)).await?;
+        harness.fault(nth, effect);
+        let (moved, attempts) = harness.retry(6, &aside("control-plane-2", 5)).await?;
         assert_eq!(moved.to.as_deref(), Some(ASIDE), "write {nth} meets {effect}");
         // A deletion is tried again at once, everything else by the next attempt.
         assert_eq!(attempts, if nth == 3 { 1 } else { 2 }, "write {nth} meets {effect}");
         assert!(there.join("ovnnb_db.db").exists() && !here.exists());
-        assert_eq!(host_pods(&scene), Vec::<Value>::new(), "write {nth} meets {effect}");
-        let done = ours(&scene);
+        assert_eq!(host_pods(&harness), Vec::<Value>::new(), "write {nth} meets {effect}");
+        let done = ours(&harness);
         let count = |word: &str| done.iter().filter(|request| *request == word).count();
         assert!(count("create") == count("delete") && count("exec") == 1, "write {nth} meets {effect}: {done:?}");
-        let (again, _) = scene.insist(6, &aside("control-plane-2", 5)).await?;
+        let (again, _) = harness.retry(6, &aside("control-plane-2", 5)).await?;
         assert_eq!((again.to.as_deref(), again.already), (Some(ASIDE), true));
     }
     Ok(())
@@ -138,25 +138,25 @@ async fn a_directory_is_moved_once_whatever_reply_is_lost() -> Result<()> {
 /// Seen to fail with: the guard not asked; a pod of ovn-central on the node not looked for; both directories taken for one moved.
 #[tokio::test(start_paused = true)]
 async fn a_directory_that_is_or_may_be_in_use_stays() -> Result<()> {
-    let scene = Scene::begin("1.13.2").await?;
-    let member = scene.attempt(1, &aside("control-plane-2", 5)).await.unwrap_err();
+    let harness = OvnHarness::begin("1.13.2").await?;
+    let member = harness.attempt(1, &aside("control-plane-2", 5)).await.unwrap_err();
     assert_eq!((member.kind, member.code.as_str()), (FailureKind::Transient, "quorum-guard"));
     let node = NodeName::new("control-plane-2");
-    scene.take_out(&node).await?;
-    let used = scene.attempt(2, &aside("control-plane-2", 5)).await.unwrap_err();
+    harness.remove_member(&node).await?;
+    let used = harness.attempt(2, &aside("control-plane-2", 5)).await.unwrap_err();
     assert_eq!(used.code, "central-pod-there", "{used}");
-    let other = scene.attempt(3, &aside("worker-0", 7)).await.unwrap_err();
+    let other = harness.attempt(3, &aside("worker-0", 7)).await.unwrap_err();
     assert_eq!((other.kind, other.code.as_str()), (FailureKind::Permanent, "wrong-host"));
-    assert_eq!(ours(&scene), Vec::<String>::new());
+    assert_eq!(ours(&harness), Vec::<String>::new());
 
-    let scene = after_a_removal().await?;
-    scene.insist(6, &aside("control-plane-2", 5)).await?;
-    let (here, there) = files(&scene, "control-plane-2")?;
+    let harness = after_a_removal().await?;
+    harness.retry(6, &aside("control-plane-2", 5)).await?;
+    let (here, there) = files(&harness, "control-plane-2")?;
     std::fs::create_dir_all(&here)?;
-    let both = scene.attempt(6, &aside("control-plane-2", 5)).await.unwrap_err();
+    let both = harness.attempt(6, &aside("control-plane-2", 5)).await.unwrap_err();
     assert_eq!((both.kind, both.code.as_str()), (FailureKind::Permanent, "both-there"));
     assert!(here.exists() && there.join("ovnnb_db.db").exists());
-    assert_eq!(host_pods(&scene), Vec::<Value>::new());
+    assert_eq!(host_pods(&harness), Vec::<Value>::new());
     Ok(())
 }
 
@@ -165,25 +165,29 @@ async fn a_directory_that_is_or_may_be_in_use_stays() -> Result<()> {
 /// Seen to fail with: the pod that is there taken for a new one; annotations not compared.
 #[tokio::test(start_paused = true)]
 async fn what_a_crash_left_is_found_and_deleted() -> Result<()> {
-    let scene = Scene::begin("1.13.2").await?;
-    let crashed = tokio::time::timeout(Duration::from_secs(3), scene.attempt(1, &look("worker-0", 6))).await;
+    let harness = OvnHarness::begin("1.13.2").await?;
+    let crashed = tokio::time::timeout(Duration::from_secs(3), harness.attempt(1, &look("worker-0", 6))).await;
     assert!(crashed.is_err());
-    let left = host_pods(&scene);
+    let left = host_pods(&harness);
     assert_eq!(left.len(), 1);
     let (uid, name) = (left[0]["metadata"]["uid"].clone(), left[0]["metadata"]["name"].as_str().context("a name")?.to_owned());
-    scene.attempt(1, &look("worker-0", 6)).await?;
-    assert_eq!(ours(&scene), ["create", "delete", "create", "delete"]);
-    assert_eq!(host_pods(&scene), Vec::<Value>::new());
-    assert!(scene.said().iter().any(|said| said.contains("of an earlier attempt")), "{:?} {uid}", scene.said());
+    harness.attempt(1, &look("worker-0", 6)).await?;
+    assert_eq!(ours(&harness), ["create", "delete", "create", "delete"]);
+    assert_eq!(host_pods(&harness), Vec::<Value>::new());
+    assert!(
+        harness.progress_log().iter().any(|output| output.contains("of an earlier attempt")),
+        "{:?} {uid}",
+        harness.progress_log()
+    );
 
     let mut foreign = left[0].clone();
     foreign["metadata"] = json!({"name": name, "namespace": "kube-system", "labels": foreign["metadata"]["labels"]});
-    scene.sim.store().create(&PODS, foreign)?;
-    let refused = scene.attempt(1, &look("worker-0", 6)).await.unwrap_err();
+    harness.sim.store().create(&PODS, foreign)?;
+    let refused = harness.attempt(1, &look("worker-0", 6)).await.unwrap_err();
     assert_eq!((refused.kind, refused.code.as_str()), (FailureKind::Permanent, "foreign-pod"));
-    assert_eq!(host_pods(&scene).len(), 1);
+    assert_eq!(host_pods(&harness).len(), 1);
     // Another step's pod has another name.
-    scene.attempt(2, &look("worker-0", 6)).await?;
+    harness.attempt(2, &look("worker-0", 6)).await?;
     Ok(())
 }
 
@@ -191,12 +195,12 @@ async fn what_a_crash_left_is_found_and_deleted() -> Result<()> {
 #[tokio::test(start_paused = true)]
 async fn a_node_that_starts_no_pod_is_given_up_in_time() -> Result<()> {
     let silent = WorldFault::NodeSilent { when: When::default(), node: "worker-0".to_owned(), minutes: None };
-    let scene = Scene::begin_with("1.13.2", Scenario { world: vec![silent], ..Scenario::default() }).await?;
-    let begun = tokio::time::Instant::now();
-    let failed = scene.attempt(1, &look("worker-0", 6)).await.unwrap_err();
+    let harness = OvnHarness::begin_with("1.13.2", Scenario { world: vec![silent], ..Scenario::default() }).await?;
+    let started = tokio::time::Instant::now();
+    let failed = harness.attempt(1, &look("worker-0", 6)).await.unwrap_err();
     assert_eq!((failed.kind, failed.code.as_str()), (FailureKind::Transient, "host-pod-stuck"));
-    assert!(begun.elapsed() < Duration::from_secs(9 * 60), "the attempts of the workflows have ten minutes");
-    assert_eq!(host_pods(&scene), Vec::<Value>::new());
+    assert!(started.elapsed() < Duration::from_secs(9 * 60), "the attempts of the workflows have ten minutes");
+    assert_eq!(host_pods(&harness), Vec::<Value>::new());
     Ok(())
 }
 
@@ -204,9 +208,9 @@ async fn a_node_that_starts_no_pod_is_given_up_in_time() -> Result<()> {
 #[tokio::test(start_paused = true)]
 async fn an_image_may_take_minutes_to_be_pulled() -> Result<()> {
     let slow = WorldFault::NodeSilent { when: When::default(), node: "worker-0".to_owned(), minutes: Some(3.0) };
-    let scene = Scene::begin_with("1.13.2", Scenario { world: vec![slow], ..Scenario::default() }).await?;
-    assert_eq!(scene.attempt(1, &look("worker-0", 6)).await?.stale, Vec::<String>::new());
-    assert_eq!(host_pods(&scene), Vec::<Value>::new());
+    let harness = OvnHarness::begin_with("1.13.2", Scenario { world: vec![slow], ..Scenario::default() }).await?;
+    assert_eq!(harness.attempt(1, &look("worker-0", 6)).await?.stale, Vec::<String>::new());
+    assert_eq!(host_pods(&harness), Vec::<Value>::new());
     Ok(())
 }
 
@@ -215,10 +219,10 @@ async fn an_image_may_take_minutes_to_be_pulled() -> Result<()> {
 /// Seen to fail with: the run's name not compared.
 #[tokio::test(start_paused = true)]
 async fn what_a_cancelled_step_left_is_swept() -> Result<()> {
-    let scene = Scene::begin("1.13.2").await?;
-    let broken_off = tokio::time::timeout(Duration::from_secs(3), scene.attempt(1, &look("worker-0", 6))).await;
+    let harness = OvnHarness::begin("1.13.2").await?;
+    let broken_off = tokio::time::timeout(Duration::from_secs(3), harness.attempt(1, &look("worker-0", 6))).await;
     assert!(broken_off.is_err());
-    let left = host_pods(&scene);
+    let left = host_pods(&harness);
     assert_eq!(left.len(), 1);
     let mut other = left[0].clone();
     other["metadata"]["name"] = json!("windlass-host-other");
@@ -226,11 +230,11 @@ async fn what_a_cancelled_step_left_is_swept() -> Result<()> {
     for field in ["uid", "resourceVersion", "creationTimestamp"] {
         other["metadata"].as_object_mut().context("an object")?.remove(field);
     }
-    scene.sim.store().create(&PODS, other)?;
-    let swept = scene.attempt(9, &SweepHostPods { namespace: OvnNamespace::default() }).await?;
+    harness.sim.store().create(&PODS, other)?;
+    let swept = harness.attempt(9, &SweepHostPods { namespace: OvnNamespace::default() }).await?;
     assert_eq!(swept.deleted, [left[0]["metadata"]["name"].as_str().context("a name")?]);
-    let rest: Vec<Value> = host_pods(&scene).iter().map(|pod| pod["metadata"]["name"].clone()).collect();
+    let rest: Vec<Value> = host_pods(&harness).iter().map(|pod| pod["metadata"]["name"].clone()).collect();
     assert_eq!(rest, ["windlass-host-other"]);
-    assert_eq!(scene.attempt(9, &SweepHostPods { namespace: OvnNamespace::default() }).await?.deleted, Vec::<String>::new());
+    assert_eq!(harness.attempt(9, &SweepHostPods { namespace: OvnNamespace::default() }).await?.deleted, Vec::<String>::new());
     Ok(())
 }

@@ -11,44 +11,44 @@ use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::{NODES, PODS};
 use windlass_sim::store::{Preconditions, Removal};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{Ending, Stage, on_paused_time};
+use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
-fn stage(workflow: &'static str, scenario: Scenario) -> Stage {
+fn test_cluster(workflow: &'static str, scenario: Scenario) -> TestCluster {
     let shape = ClusterShape { kube_ovn: Some(KubeOvnShape::default()), ..ClusterShape::default() };
-    Stage::new(workflow, shape.with_nodes("3+2").expect("node counts"), scenario)
+    TestCluster::new(workflow, shape.with_nodes("3+2").expect("node counts"), scenario)
 }
 
-fn ovn(stage: &Stage) -> &KubeOvn {
-    stage.sim.kube_ovn().expect("a Kube-OVN cluster")
+fn ovn(cluster: &TestCluster) -> &KubeOvn {
+    cluster.sim.kube_ovn().expect("a Kube-OVN cluster")
 }
 
-async fn pass(stage: &Stage, minutes: u64) {
-    stage.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
+async fn advance_minutes(cluster: &TestCluster, minutes: u64) {
+    cluster.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
 }
 
 /// The pods that reach disks.
-fn host_pods(stage: &Stage) -> usize {
+fn host_pods(cluster: &TestCluster) -> usize {
     let ours = |pod: &Value| pod["metadata"]["labels"]["app.kubernetes.io/managed-by"] == "windlass";
-    stage.sim.store().list(&PODS).iter().filter(|pod| ours(pod)).count()
+    cluster.sim.store().list(&PODS).iter().filter(|pod| ours(pod)).count()
 }
 
-fn held(stage: &Stage) -> Vec<String> {
-    stage.state().map(|state| state.held.into_keys().collect()).unwrap_or_default()
+fn held(cluster: &TestCluster) -> Vec<String> {
+    cluster.state().map(|state| state.held.into_keys().collect()).unwrap_or_default()
 }
 
 /// Both databases whole, and each server that was to go taken out by one order.
-async fn whole(stage: &Stage) {
-    pass(stage, 5).await;
-    assert_eq!(ovn(stage).violations().await, Vec::<String>::new());
-    let kicks = ovn(stage).accepted_kicks();
+async fn assert_healthy(cluster: &TestCluster) {
+    advance_minutes(cluster, 5).await;
+    assert_eq!(ovn(cluster).violations().await, Vec::<String>::new());
+    let kicks = ovn(cluster).accepted_kicks();
     assert!(kicks.len() == 2 && kicks.values().all(|times| *times == 1), "{kicks:?}");
-    assert_eq!(held(stage), Vec::<String>::new());
-    assert_eq!(host_pods(stage), 0);
+    assert_eq!(held(cluster), Vec::<String>::new());
+    assert_eq!(host_pods(cluster), 0);
 }
 
 /// Its Node object is gone, and with it, as Kubernetes does it, every pod that was on it.
-fn delete_node(stage: &Stage, node: &str) {
-    let store = stage.sim.store();
+fn delete_node(cluster: &TestCluster, node: &str) {
+    let store = cluster.sim.store();
     store.delete(&NODES, None, node, &Preconditions::default()).expect("the node is there");
     for pod in store.list(&PODS).iter().filter(|pod| pod["spec"]["nodeName"] == node) {
         let name = pod["metadata"]["name"].as_str().expect("a name");
@@ -63,19 +63,19 @@ fn a_member_whose_node_is_gone_goes_by_its_address() {
     for input in [json!({"node": "172.18.0.5"}), json!({"node": "172.18.0.5", "with": "worker-0"})] {
         on_paused_time(async {
             let workflow = if input["with"].is_string() { "ovn-central-replace" } else { "ovn-central-remove" };
-            let stage = stage(workflow, Scenario::calm());
-            pass(&stage, 1).await;
-            delete_node(&stage, "control-plane-2");
-            pass(&stage, 5).await;
-            assert_eq!(stage.blockers(&input).await.expect("a plan"), Vec::<String>::new());
-            stage.start(&input, &[], None, None).await.expect("the stage works");
-            assert_eq!(stage.ending(), Ending::AtGates(vec!["kick-172.18.0.5".to_owned()]), "{}", stage.last_failure());
-            let asked = stage.question("kick-172.18.0.5");
+            let cluster = test_cluster(workflow, Scenario::calm());
+            advance_minutes(&cluster, 1).await;
+            delete_node(&cluster, "control-plane-2");
+            advance_minutes(&cluster, 5).await;
+            assert_eq!(cluster.blockers(&input).await.expect("a plan"), Vec::<String>::new());
+            cluster.start(&input, &[], None, None).await.expect("the stage works");
+            assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["kick-172.18.0.5".to_owned()]), "{}", cluster.last_failure());
+            let asked = cluster.gate_text("kick-172.18.0.5");
             assert!(asked.starts_with("Remove 172.18.0.5 (its node is gone) from ovn-central?\nIt is server "), "{asked}");
-            stage.approve("kick-172.18.0.5").await.expect("an open gate");
-            assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-            whole(&stage).await;
-            let result = stage.history().into_iter().find_map(|record| {
+            cluster.approve("kick-172.18.0.5").await.expect("an open gate");
+            assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+            assert_healthy(&cluster).await;
+            let result = cluster.history().into_iter().find_map(|record| {
                 let Event::RunCompleted { output } = record.event else { return None };
                 Some(output.to_string())
             });
@@ -92,26 +92,26 @@ fn a_member_whose_node_is_gone_goes_by_its_address() {
 fn a_run_that_is_cancelled_leaves_no_pod() {
     for (nth, owed) in [(1, Vec::new()), (2, vec!["ovn-central-members".to_owned()])] {
         on_paused_time(async {
-            let stage = stage("ovn-central-replace", Scenario::calm());
-            pass(&stage, 1).await;
+            let cluster = test_cluster("ovn-central-replace", Scenario::calm());
+            advance_minutes(&cluster, 1).await;
             let input = json!({"node": "control-plane-2", "with": "worker-0"});
             let approvals = ["kick-control-plane-2".to_owned()];
             let reached = async {
-                while host_pods(&stage) == 0
-                    || stage.effects().iter().filter(|effect| effect.contains("windlass.dev/step")).count() < nth
+                while host_pods(&cluster) == 0
+                    || cluster.effects().iter().filter(|effect| effect.contains("windlass.dev/step")).count() < nth
                 {
-                    stage.sim.clock().sleep(Duration::from_millis(100)).await;
+                    cluster.sim.clock().sleep(Duration::from_millis(100)).await;
                 }
             };
             tokio::select! {
-                driven = stage.start(&input, &approvals, None, None) => panic!("it ended: {driven:?}"),
+                driven = cluster.start(&input, &approvals, None, None) => panic!("it ended: {driven:?}"),
                 () = reached => {}
             }
-            assert!(held(&stage).contains(&"host-pods".to_owned()), "{:?}", held(&stage));
-            stage.send(Action::Cancel).expect("a journal").expect("an open run");
-            stage.resume(None).await.expect("the stage works");
-            assert!(matches!(stage.ending(), Ending::Failed(_)), "{:?}", stage.ending());
-            assert_eq!((host_pods(&stage), held(&stage)), (0, owed));
+            assert!(held(&cluster).contains(&"host-pods".to_owned()), "{:?}", held(&cluster));
+            cluster.send(Action::Cancel).expect("a journal").expect("an open run");
+            cluster.resume(None).await.expect("the stage works");
+            assert!(matches!(cluster.ending(), RunOutcome::Failed(_)), "{:?}", cluster.ending());
+            assert_eq!((host_pods(&cluster), held(&cluster)), (0, owed));
         });
     }
 }
@@ -124,12 +124,16 @@ fn a_slow_line_is_waited_for() {
     on_paused_time(async {
         let when = When { after_minutes: 5.0, ..When::default() };
         let slow = WorldFault::NodeSilent { when, node: "worker-0".to_owned(), minutes: Some(3.0) };
-        let stage = stage("ovn-central-add", Scenario { world: vec![slow], ..Scenario::default() });
-        pass(&stage, 5).await;
-        stage.start(&json!({"node": "worker-0"}), &[], None, None).await.expect("the stage works");
-        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-        assert_eq!(stage.retries(), 0, "{}", stage.last_failure());
-        assert!(stage.said().iter().any(|said| said.starts_with("waiting for a pod on worker-0")), "{:?}", stage.said());
+        let cluster = test_cluster("ovn-central-add", Scenario { world: vec![slow], ..Scenario::default() });
+        advance_minutes(&cluster, 5).await;
+        cluster.start(&json!({"node": "worker-0"}), &[], None, None).await.expect("the stage works");
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        assert_eq!(cluster.retries(), 0, "{}", cluster.last_failure());
+        assert!(
+            cluster.progress_log().iter().any(|reported| reported.starts_with("waiting for a pod on worker-0")),
+            "{:?}",
+            cluster.progress_log()
+        );
     });
 }
 
@@ -144,39 +148,39 @@ fn by_night(input: &Value) -> Value {
 #[test]
 fn a_member_is_changed_in_its_window_and_as_it_was_planned() {
     let input = by_night(&json!({"node": "control-plane-2", "with": "worker-0"}));
-    let start = async |stage: &Stage| {
-        pass(stage, 1).await;
-        assert_eq!(stage.blockers(&input).await.expect("a plan"), Vec::<String>::new());
-        stage.start(&input, &["kick-control-plane-2".to_owned()], None, None).await.expect("the stage works");
+    let start = async |cluster: &TestCluster| {
+        advance_minutes(cluster, 1).await;
+        assert_eq!(cluster.blockers(&input).await.expect("a plan"), Vec::<String>::new());
+        cluster.start(&input, &["kick-control-plane-2".to_owned()], None, None).await.expect("the stage works");
     };
     on_paused_time(async {
-        let stage = stage("ovn-central-replace", Scenario::calm());
-        start(&stage).await;
-        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
+        let cluster = test_cluster("ovn-central-replace", Scenario::calm());
+        start(&cluster).await;
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
         let ten = "2026-03-02T22:00:00Z".parse::<chrono::DateTime<chrono::Utc>>().expect("a time");
-        let kicks = ovn(&stage).kicks();
+        let kicks = ovn(&cluster).kicks();
         assert!(kicks.iter().all(|kick| kick.at >= ten), "{kicks:?}");
-        let copied = stage.history().into_iter().find(
+        let copied = cluster.history().into_iter().find(
             |record| matches!(&record.event, Event::ActivityScheduled { activity, .. } if activity == "back-up-ovn-database"),
         );
         assert!(copied.expect("a copy").at.to_datetime() >= ten);
-        whole(&stage).await;
+        assert_healthy(&cluster).await;
     });
     on_paused_time(async {
         let when = When { after_minutes: 300.0, ..When::default() };
         let gone = WorldFault::NodeSilent { when, node: "control-plane-1".to_owned(), minutes: None };
-        let stage = stage("ovn-central-replace", Scenario { world: vec![gone], ..Scenario::default() });
-        start(&stage).await;
-        let Ending::Failed(said) = stage.ending() else { panic!("{:?}", stage.ending()) };
-        assert!(said.contains("not safe to remove 172.18.0.5"), "{said}");
-        assert_eq!((stage.changes(), held(&stage)), (Vec::new(), Vec::new()));
+        let cluster = test_cluster("ovn-central-replace", Scenario { world: vec![gone], ..Scenario::default() });
+        start(&cluster).await;
+        let RunOutcome::Failed(reported) = cluster.ending() else { panic!("{:?}", cluster.ending()) };
+        assert!(reported.contains("not safe to remove 172.18.0.5"), "{reported}");
+        assert_eq!((cluster.changes(), held(&cluster)), (Vec::new(), Vec::new()));
     });
     on_paused_time(async {
-        let stage = stage("ovn-central-replace", Scenario::calm());
+        let cluster = test_cluster("ovn-central-replace", Scenario::calm());
         let mut short = input.clone();
         short["terms"]["windows"]["slots"][0]["until"] = json!("22:30");
-        pass(&stage, 1).await;
-        let blockers = stage.blockers(&short).await.expect("a plan");
+        advance_minutes(&cluster, 1).await;
+        let blockers = cluster.blockers(&short).await.expect("a plan");
         assert!(
             blockers.iter().any(|line| line.contains("replace control-plane-2 with worker-0 in ovn-central")),
             "{blockers:?}"

@@ -9,7 +9,7 @@ use windlass_cluster::{Cluster, Settings};
 use windlass_engine::dry_run::DryRunStep;
 use windlass_engine::{Effect, Event, Json, Registry};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{Ending, Stage, on_paused_time};
+use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 use windlass_workflows::plan::{Draft, draft};
 
 /// The steps of a draft that change something, and the requests that they are to make.
@@ -18,19 +18,21 @@ struct Shown {
     requests: Vec<String>,
 }
 
-async fn draft_of(stage: &Stage, workflow: &str, input: &Value) -> (Draft, Registry) {
-    let client = kube::Client::new(stage.sim.service(), "default");
-    let cluster = Cluster::from_client(client, Settings::simulated(stage.clock().clone())).await.expect("the cluster answers");
+async fn draft_of(test_cluster: &TestCluster, workflow: &str, input: &Value) -> (Draft, Registry) {
+    let client = kube::Client::new(test_cluster.sim.service(), "default");
+    let cluster =
+        Cluster::from_client(client, Settings::simulated(test_cluster.clock().clone())).await.expect("the cluster answers");
     let cluster = Arc::new(cluster);
     let input = Json::of(input).expect("the input is JSON");
-    let draft = draft(&cluster, stage.clock(), workflow, &input, &Estimates::default()).await.expect("the run can be foreseen");
+    let draft =
+        draft(&cluster, test_cluster.clock(), workflow, &input, &Estimates::default()).await.expect("the run can be foreseen");
     (draft, windlass_workflows::register(Registry::new(), &cluster))
 }
 
 fn shown(draft: &Draft, registry: &Registry) -> Shown {
     let mut shown = Shown { steps: Vec::new(), requests: Vec::new() };
-    for deed in &draft.dry_run.deeds {
-        let DryRunStep::Activity { asked, .. } = &deed.what else { continue };
+    for step in &draft.dry_run.deeds {
+        let DryRunStep::Activity { asked, .. } = &step.what else { continue };
         if asked.class != Effect::Observe {
             shown.steps.push(asked.summary.clone());
             shown.requests.extend(registry.requests(&asked.activity, &asked.input));
@@ -40,7 +42,7 @@ fn shown(draft: &Draft, registry: &Registry) -> Shown {
 }
 
 fn gates(draft: &Draft) -> Vec<String> {
-    let gates = draft.dry_run.deeds.iter().filter_map(|deed| match &deed.what {
+    let gates = draft.dry_run.deeds.iter().filter_map(|step| match &step.what {
         DryRunStep::Gate { gate, .. } => Some(gate.clone()),
         DryRunStep::Activity { .. } | DryRunStep::Sleep | DryRunStep::Hold { .. } | DryRunStep::GiveBack { .. } => None,
     });
@@ -48,8 +50,8 @@ fn gates(draft: &Draft) -> Vec<String> {
 }
 
 /// The writing steps of the run, in the order of their begin.
-fn done(stage: &Stage) -> Vec<String> {
-    let asked = stage.history().into_iter().filter_map(|record| {
+fn done(test_cluster: &TestCluster) -> Vec<String> {
+    let asked = test_cluster.history().into_iter().filter_map(|record| {
         let Event::ActivityScheduled { class, summary, .. } = record.event else { return None };
         (class != Effect::Observe).then_some(summary)
     });
@@ -83,17 +85,17 @@ fn method_path_body(line: &str) -> String {
 
 fn check(workflow: &'static str, input: &Value, shape: ClusterShape) {
     on_paused_time(async {
-        let stage = Stage::new(workflow, shape, Scenario::default());
+        let test_cluster = TestCluster::new(workflow, shape, Scenario::default());
         // Its operators take a minute to look at themselves for the first time.
         tokio::time::sleep(Duration::from_secs(120)).await;
-        let (draft, registry) = draft_of(&stage, workflow, input).await;
+        let (draft, registry) = draft_of(&test_cluster, workflow, input).await;
         assert!(draft.dry_run.end.is_ok(), "{:?}", draft.dry_run.end);
-        assert!(stage.effects().is_empty(), "a plan changes nothing");
+        assert!(test_cluster.effects().is_empty(), "a plan changes nothing");
         let shown = shown(&draft, &registry);
-        stage.start(input, &gates(&draft), None, None).await.expect("the stage works");
-        assert_eq!(stage.ending(), Ending::Completed);
-        assert_eq!(known(&done(&stage)), known(&shown.steps), "the steps");
-        assert_eq!(known(&stage.effects()), known(&shown.requests), "the writes");
+        test_cluster.start(input, &gates(&draft), None, None).await.expect("the stage works");
+        assert_eq!(test_cluster.ending(), RunOutcome::Completed);
+        assert_eq!(known(&done(&test_cluster)), known(&shown.steps), "the steps");
+        assert_eq!(known(&test_cluster.effects()), known(&shown.requests), "the writes");
     });
 }
 

@@ -16,9 +16,9 @@ use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 const TOKEN: &str = "may-read-alerts";
 
 /// A clock on which nothing is waited for.
-struct Impatient;
+struct InstantClock;
 
-impl Clock for Impatient {
+impl Clock for InstantClock {
     fn now(&self) -> Timestamp {
         Timestamp::from_micros(0)
     }
@@ -29,14 +29,14 @@ impl Clock for Impatient {
 }
 
 /// A cluster on loopback, behind TLS, whose alerts are behind a token.
-struct Rig {
+struct Harness {
     folder: tempfile::TempDir,
     server: SimServer,
     cluster: Arc<Cluster>,
     _sim: Sim,
 }
 
-impl Rig {
+impl Harness {
     async fn new(alerts: serde_json::Value) -> Self {
         let folder = tempfile::tempdir().expect("a folder can be made");
         let shape = ClusterShape { alerts: serde_json::from_value(alerts).expect("a shape"), ..ClusterShape::default() };
@@ -45,12 +45,12 @@ impl Rig {
         let server = sim.serve(&folder.path().join("sim"), 0).await.expect("loopback can be listened on");
         let connection = Connection { kubeconfig: Some(server.kubeconfig().to_owned()), context: None };
         let cluster = Arc::new(Cluster::connect(&connection).await.expect("the cluster is there"));
-        let rig = Self { folder, server, cluster, _sim: sim };
+        let harness = Self { folder, server, cluster, _sim: sim };
         // As `oc whoami -t > token` writes it.
-        std::fs::write(rig.path("token"), format!("{TOKEN}\n")).expect("a file can be written");
-        std::fs::write(rig.path("wrong"), "stale").expect("a file can be written");
-        std::fs::write(rig.path("ca.pem"), certificate(rig.server.kubeconfig())).expect("a file can be written");
-        rig
+        std::fs::write(harness.path("token"), format!("{TOKEN}\n")).expect("a file can be written");
+        std::fs::write(harness.path("wrong"), "stale").expect("a file can be written");
+        std::fs::write(harness.path("ca.pem"), certificate(harness.server.kubeconfig())).expect("a file can be written");
+        harness
     }
 
     fn path(&self, name: &str) -> String {
@@ -71,7 +71,7 @@ impl Rig {
     async fn ask(&self, probes: HealthProbes) -> Result<String, (FailureKind, String)> {
         probes.check().expect("usable probes");
         let attempt = Attempt { run: RunId::new(Timestamp::from_micros(0), [1; 10]), command: CommandId(0), number: 1 };
-        let cx = ActivityContext::new(self.cluster.clone(), attempt, Arc::new(Impatient), Arc::new(|_| {}));
+        let cx = ActivityContext::new(self.cluster.clone(), attempt, Arc::new(InstantClock), Arc::new(|_| {}));
         let outcome = ProbeHealth { probes, label: "a test".to_owned() }.run(cx).await;
         outcome.map(|well| well.evidence.join("; ")).map_err(|error| (error.kind, error.message))
     }
@@ -86,11 +86,12 @@ fn certificate(kubeconfig: &Path) -> Vec<u8> {
 
 #[tokio::test]
 async fn alerts_are_asked_for_with_the_token_and_over_a_connection_that_is_vouched_for() {
-    let rig = Rig::new(json!([{"name": "TargetDown", "severity": "critical"}, {"name": "Slow", "severity": "warning"}])).await;
-    let well = rig.ask(rig.prometheus(Some("token"), Some("ca.pem"))).await;
+    let harness =
+        Harness::new(json!([{"name": "TargetDown", "severity": "critical"}, {"name": "Slow", "severity": "warning"}])).await;
+    let well = harness.ask(harness.prometheus(Some("token"), Some("ca.pem"))).await;
     assert_eq!(well, Ok("alerts: no critical alert is firing except those allowed: TargetDown".to_owned()));
     let check = async |token: Option<&str>, ca: Option<&str>, expect: &str| {
-        let (kind, message) = rig.ask(rig.prometheus(token, ca)).await.expect_err("a refusal");
+        let (kind, message) = harness.ask(harness.prometheus(token, ca)).await.expect_err("a refusal");
         assert_eq!(kind, FailureKind::Transient, "{message}");
         assert!(message.contains("alerts: can't be read from ") && message.contains(expect), "{message}");
         assert!(!message.contains(TOKEN) && !message.contains("stale"), "{message}");
@@ -105,9 +106,10 @@ async fn alerts_are_asked_for_with_the_token_and_over_a_connection_that_is_vouch
 
 #[tokio::test]
 async fn each_probe_that_is_not_well_is_named() {
-    let rig =
-        Rig::new(json!([{"name": "ShopDown", "severity": "critical", "namespace": "shop", "summary": "nobody can buy"}])).await;
-    let url = |path: &str| format!("https://{}{path}", rig.server.address());
+    let harness =
+        Harness::new(json!([{"name": "ShopDown", "severity": "critical", "namespace": "shop", "summary": "checkout is down"}]))
+            .await;
+    let url = |path: &str| format!("https://{}{path}", harness.server.address());
     // Who has no token is told so, and that is an answer.
     let http = |ca_file| HttpProbe {
         url: url("/readyz"),
@@ -116,13 +118,13 @@ async fn each_probe_that_is_not_well_is_named() {
         contains: Some("Unauthorized".to_owned()),
         ca_file,
     };
-    let well = HealthProbes { http: vec![http(Some(rig.path("ca.pem")))], ..HealthProbes::default() };
-    assert_eq!(rig.ask(well).await, Ok(format!("http {}: answered 401", url("/readyz"))));
+    let well = HealthProbes { http: vec![http(Some(harness.path("ca.pem")))], ..HealthProbes::default() };
+    assert_eq!(harness.ask(well).await, Ok(format!("http {}: answered 401", url("/readyz"))));
     let http = vec![http(None)];
     let command = |program: &str| CommandProbe { program: program.to_owned(), args: Vec::new(), timeout_seconds: 20 };
     let commands = vec![command("true"), command("false")];
-    let probes = HealthProbes { http, commands, ..rig.prometheus(Some("token"), Some("ca.pem")) };
-    let (kind, message) = rig.ask(probes).await.expect_err("not well");
+    let probes = HealthProbes { http, commands, ..harness.prometheus(Some("token"), Some("ca.pem")) };
+    let (kind, message) = harness.ask(probes).await.expect_err("not well");
     assert_eq!(kind, FailureKind::Permanent);
     assert!(message.starts_with("alerts: ShopDown has been firing since "), "{message}");
     // An address that nobody vouches for does not answer, as far as a probe is concerned.

@@ -102,8 +102,8 @@ async fn nothing_outlives_a_process_that_is_killed() -> Result<()> {
     test.env("TMPDIR", scratch.path());
     test.args(["nothing_outlives_a_process_that_is_killed", "--nocapture"]).env(VICTIM, "1");
     let mut test = test.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
-    let said = BufReader::new(test.stdout.take().context("its output is a pipe")?);
-    let root = said.lines().map_while(Result::ok).find_map(|line| Some(PathBuf::from(line.strip_prefix("root ")?)));
+    let output = BufReader::new(test.stdout.take().context("its output is a pipe")?);
+    let root = output.lines().map_while(Result::ok).find_map(|line| Some(PathBuf::from(line.strip_prefix("root ")?)));
     let before = root.as_deref().map(processes);
     test.kill()?;
     test.wait()?;

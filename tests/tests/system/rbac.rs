@@ -9,7 +9,7 @@ use windlass_sim::kube_ovn::KubeOvnShape;
 use windlass_sim::shape::CniPlugin;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_tests::migration::{by_openstack, to_ovn};
-use windlass_tests::{Ending, Stage, windlass};
+use windlass_tests::{RunOutcome, TestCluster, windlass};
 
 /// What these runs don't use, by how its description begins, and when it is needed.
 const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
@@ -38,8 +38,8 @@ const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
 ];
 
 fn roles(args: &str) -> Vec<Value> {
-    let said = Command::new(windlass()).args(["rbac", "-o", "json"]).args(args.split(' ')).output().expect("the command runs");
-    serde_json::from_slice(&said.stdout).expect("JSON")
+    let output = Command::new(windlass()).args(["rbac", "-o", "json"]).args(args.split(' ')).output().expect("the command runs");
+    serde_json::from_slice(&output.stdout).expect("JSON")
 }
 
 /// Each verb on each object of the printed roles; no namespace or name stands for all.
@@ -107,11 +107,11 @@ fn compare(args: &str, used: &BTreeSet<AuditedAccess>) {
 
 /// What a whole run asks of its cluster.
 async fn used(shape: ClusterShape, workflow: &'static str, input: Value, approvals: &[&str]) -> BTreeSet<AuditedAccess> {
-    let stage = Stage::new(workflow, shape, Scenario::calm());
+    let cluster = TestCluster::new(workflow, shape, Scenario::calm());
     let approvals: Vec<String> = approvals.iter().map(|gate| (*gate).to_owned()).collect();
-    stage.start(&input, &approvals, None, None).await.expect("the stage works");
-    assert_eq!(stage.ending(), Ending::Completed, "{workflow}");
-    let mut used = stage.sim.audit().accesses();
+    cluster.start(&input, &approvals, None, None).await.expect("the stage works");
+    assert_eq!(cluster.ending(), RunOutcome::Completed, "{workflow}");
+    let mut used = cluster.sim.audit().accesses();
     // The simulated server tells commands apart by what they do; a real one may ask for either verb for any of them.
     for command in used.clone().iter().filter(|access| access.resource == "pods/exec") {
         used.extend(["get", "create"].map(|verb| AuditedAccess { verb: verb.to_owned(), ..command.clone() }));
@@ -208,8 +208,8 @@ async fn used_by_command(args: &str) -> BTreeSet<AuditedAccess> {
     let server = windlass_tests::serve(&sim, &home.path().join("sim")).await;
     let mut command = tokio::process::Command::new(windlass());
     command.args(args.split(' ')).env_clear().env("KUBECONFIG", server.kubeconfig()).env("HOME", home.path());
-    let said = command.output().await.expect("it runs");
-    assert!(said.status.success(), "{}", String::from_utf8_lossy(&said.stderr));
+    let output = command.output().await.expect("it runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let mut used = sim.audit().accesses();
     // The namespace of the lease comes with the roles.
     used.retain(|access| describe(access) != "create namespaces */*");
@@ -243,10 +243,10 @@ fn workflows_share_no_role_and_secrets_have_their_own() {
 #[test]
 fn every_role_is_bound_to_whom_it_is_for() {
     let print = |args: &[&str]| {
-        let said =
+        let output =
             Command::new(windlass()).args(["rbac", "eus-update", "-o", "json"]).args(args).output().expect("the command runs");
-        let objects: Vec<Value> = serde_json::from_slice(&said.stdout).unwrap_or_default();
-        (objects, String::from_utf8_lossy(&said.stderr).into_owned())
+        let objects: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        (objects, String::from_utf8_lossy(&output.stderr).into_owned())
     };
     let (roles, hint) = print(&[]);
     assert!(hint.contains("--to-user"), "{hint}");

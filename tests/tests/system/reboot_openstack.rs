@@ -19,9 +19,9 @@ use windlass_engine::{
 use windlass_sim::Scenario;
 use windlass_sim::openstack::{CloudKind, CloudRecord, OpenStack};
 use windlass_sim::store::resources::{NETWORKS_CONFIG, NETWORKS_OPERATOR, NODES};
-use windlass_tests::migration::{by_openstack, each_rebooted, migrated, owed_if_begun, to_ovn};
+use windlass_tests::migration::{assert_each_rebooted, assert_migrated, assert_revert_pending_if_started, by_openstack, to_ovn};
 use windlass_tests::{
-    Around, Ending, Proof, Stage, cloud_access, crash_at_every_append, crash_before_every_effect, fail_every_activity,
+    Hooks, Proof, RunOutcome, TestCluster, cloud_access, crash_at_every_append, crash_before_every_effect, fail_every_activity,
     on_paused_time, repeat_every_activity,
 };
 use windlass_workflows::plan::draft;
@@ -29,29 +29,32 @@ use windlass_workflows::plan::draft;
 /// What comes before the cloud is asked is proven in `network_migration.rs`.
 fn proof() -> Proof {
     let mut proof = by_openstack(to_ovn());
-    proof.around =
-        Around { after: |stage| async { told_once(stage) }.boxed_local(), since: Some("read-servers"), ..proof.around };
+    proof.hooks = Hooks {
+        after: |simulated| async { assert_one_reboot_request(simulated) }.boxed_local(),
+        since: Some("read-servers"),
+        ..proof.hooks
+    };
     proof
 }
 
-fn cloud(stage: &Stage) -> &OpenStack {
-    stage.sim.openstack().expect("it stands on a cloud")
+fn cloud(simulated: &TestCluster) -> &OpenStack {
+    simulated.sim.openstack().expect("it stands on a cloud")
 }
 
 /// The requests for reboots that Nova got.
-fn requests(stage: &Stage) -> Vec<CloudRecord> {
-    cloud(stage).audit().into_iter().filter(|record| record.path.ends_with("/action")).collect()
+fn requests(simulated: &TestCluster) -> Vec<CloudRecord> {
+    cloud(simulated).audit().into_iter().filter(|record| record.path.ends_with("/action")).collect()
 }
 
-fn told_once(stage: &Stage) {
-    migrated(stage);
-    let mut told: BTreeMap<String, usize> = BTreeMap::new();
-    for record in requests(stage) {
+fn assert_one_reboot_request(simulated: &TestCluster) {
+    assert_migrated(simulated);
+    let mut reported: BTreeMap<String, usize> = BTreeMap::new();
+    for record in requests(simulated) {
         assert_eq!(record.body["reboot"]["type"], "SOFT", "{record:?}");
-        *told.entry(record.path).or_default() += usize::from(record.status < 300);
+        *reported.entry(record.path).or_default() += usize::from(record.status < 300);
     }
-    assert_eq!(told.len(), stage.sim.reboot_counts().len(), "{told:?}");
-    assert!(told.values().all(|times| *times == 1), "{told:?}");
+    assert_eq!(reported.len(), simulated.sim.reboot_counts().len(), "{reported:?}");
+    assert!(reported.values().all(|times| *times == 1), "{reported:?}");
 }
 
 /// Seen to fail with: the requests that Nova knows of not looked at.
@@ -75,7 +78,7 @@ fn it_survives_the_repeat_of_every_activity() {
 /// Seen to fail with: a host that is given up after one failure.
 #[test]
 fn it_survives_the_failure_of_every_activity() {
-    fail_every_activity(&proof(), owed_if_begun);
+    fail_every_activity(&proof(), assert_revert_pending_if_started);
 }
 
 /// Seen to fail with: the requests that Nova knows of not looked at.
@@ -83,11 +86,11 @@ fn it_survives_the_failure_of_every_activity() {
 fn it_survives_the_loss_of_every_reply_of_the_cloud() {
     for nth in 1..=proof().shape.nodes_by_pool().iter().map(|(_, nodes)| nodes.len()).sum() {
         on_paused_time(async {
-            let stage = stage();
-            cloud(&stage).lose_reply(nth);
-            run(&stage, None).await;
-            told_once(&stage);
-            assert_eq!(requests(&stage).iter().filter(|record| !record.heard).count(), 1);
+            let simulated = test_cluster();
+            cloud(&simulated).lose_reply(nth);
+            run(&simulated, None).await;
+            assert_one_reboot_request(&simulated);
+            assert_eq!(requests(&simulated).iter().filter(|record| !record.heard).count(), 1);
         });
     }
 }
@@ -108,9 +111,9 @@ impl AttemptHook for Gone {
 #[test]
 fn a_cloud_that_is_away_is_waited_for() {
     on_paused_time(async {
-        let stage = stage();
-        run(&stage, Some(Arc::new(Gone(cloud(&stage).clone())))).await;
-        told_once(&stage);
+        let simulated = test_cluster();
+        run(&simulated, Some(Arc::new(Gone(cloud(&simulated).clone())))).await;
+        assert_one_reboot_request(&simulated);
     });
 }
 
@@ -118,40 +121,40 @@ fn a_cloud_that_is_away_is_waited_for() {
 #[test]
 fn what_nova_says_is_told_while_the_api_is_away() {
     on_paused_time(async {
-        let stage = stage();
-        run(&stage, None).await;
-        let said = stage.said();
-        assert!(said.iter().any(|said| said.contains("; cloud openstack: 5 of 5 servers ACTIVE; ")), "{said:#?}");
+        let simulated = test_cluster();
+        run(&simulated, None).await;
+        let output = simulated.progress_log();
+        assert!(output.iter().any(|output| output.contains("; cloud openstack: 5 of 5 servers ACTIVE; ")), "{output:#?}");
     });
 }
 
-fn stage() -> Stage {
+fn test_cluster() -> TestCluster {
     let Proof { workflow, shape, .. } = proof();
-    Stage::new(workflow, shape, Scenario::default())
+    TestCluster::new(workflow, shape, Scenario::default())
 }
 
-async fn run(stage: &Stage, hook: Option<Arc<dyn AttemptHook>>) {
+async fn run(simulated: &TestCluster, hook: Option<Arc<dyn AttemptHook>>) {
     let Proof { input, approvals, .. } = proof();
-    stage.start(&input, &approvals, None, hook).await.expect("the stage works");
-    assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
+    simulated.start(&input, &approvals, None, hook).await.expect("the stage works");
+    assert_eq!(simulated.ending(), RunOutcome::Completed, "{}", simulated.last_failure());
 }
 
 /// Single steps, past any workflow.
-struct Bench<'a> {
-    stage: &'a Stage,
+struct Harness<'a> {
+    simulated: &'a TestCluster,
     cluster: Arc<Cluster>,
 }
 
-impl<'a> Bench<'a> {
-    async fn new(stage: &'a Stage, access: Option<CloudAccess>) -> Self {
-        let client = kube::Client::new(stage.sim.service(), "default");
-        let settings = Settings::simulated(stage.clock().clone()).with_cloud(access);
-        Self { stage, cluster: Arc::new(Cluster::from_client(client, settings).await.expect("the cluster answers")) }
+impl<'a> Harness<'a> {
+    async fn new(simulated: &'a TestCluster, access: Option<CloudAccess>) -> Self {
+        let client = kube::Client::new(simulated.sim.service(), "default");
+        let settings = Settings::simulated(simulated.clock().clone()).with_cloud(access);
+        Self { simulated, cluster: Arc::new(Cluster::from_client(client, settings).await.expect("the cluster answers")) }
     }
 
     fn context(&self) -> ActivityContext<Cluster> {
-        let attempt = Attempt { run: self.stage.run_id(), command: CommandId(1), number: 1 };
-        ActivityContext::new(self.cluster.clone(), attempt, self.stage.clock().clone(), Arc::new(drop))
+        let attempt = Attempt { run: self.simulated.run_id(), command: CommandId(1), number: 1 };
+        ActivityContext::new(self.cluster.clone(), attempt, self.simulated.clock().clone(), Arc::new(drop))
     }
 
     async fn attempt<A: Activity<World = Cluster>>(&self, activity: &A) -> Result<A::Output, ActivityError> {
@@ -174,22 +177,22 @@ fn reboot(host: &HostServer) -> RebootServer {
 #[test]
 fn the_last_of_the_control_plane_is_told_once_although_the_api_is_away() {
     on_paused_time(async {
-        let stage = stage();
-        let bench = Bench::new(&stage, cloud_access(&stage.sim)).await;
-        let servers = bench.servers().await;
+        let simulated = test_cluster();
+        let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
+        let servers = harness.servers().await;
         let [first, second, third] = &servers.control_plane[..] else { panic!("{servers:?}") };
         for host in [first, second] {
-            bench.attempt(&reboot(host)).await.expect("it is told");
+            harness.attempt(&reboot(host)).await.expect("it is told");
         }
-        stage.sim.clock().sleep(Duration::from_secs(60)).await;
-        assert!(bench.attempt(&ReadBoots {}).await.is_err(), "the API is away");
-        let found = reboot(third).check_outcome(bench.context()).await;
+        simulated.sim.clock().sleep(Duration::from_secs(60)).await;
+        assert!(harness.attempt(&ReadBoots {}).await.is_err(), "the API is away");
+        let found = reboot(third).check_outcome(harness.context()).await;
         assert!(matches!(found, Ok(OutcomeCheck::DidNotHappen(_))), "{found:?}");
-        bench.attempt(&reboot(third)).await.expect("it is told");
-        let found = reboot(third).check_outcome(bench.context()).await;
+        harness.attempt(&reboot(third)).await.expect("it is told");
+        let found = reboot(third).check_outcome(harness.context()).await;
         assert!(matches!(found, Ok(OutcomeCheck::Happened { .. })), "{found:?}");
-        bench.attempt(&reboot(third)).await.expect("it was told");
-        assert_eq!(requests(&stage).len(), 3);
+        harness.attempt(&reboot(third)).await.expect("it was told");
+        assert_eq!(requests(&simulated).len(), 3);
     });
 }
 
@@ -199,13 +202,13 @@ fn the_last_of_the_control_plane_is_told_once_although_the_api_is_away() {
 #[test]
 fn a_server_that_reboots_already_is_not_told_again() {
     on_paused_time(async {
-        let stage = stage();
-        let bench = Bench::new(&stage, cloud_access(&stage.sim)).await;
-        let servers = bench.servers().await;
+        let simulated = test_cluster();
+        let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
+        let servers = harness.servers().await;
         let step = reboot(&servers.workers[0]);
-        let (one, other) = futures::join!(bench.attempt(&step), bench.attempt(&step));
+        let (one, other) = futures::join!(harness.attempt(&step), harness.attempt(&step));
         assert!(one.is_ok() && other.is_ok(), "{one:?}, {other:?}");
-        let mut codes: Vec<u16> = requests(&stage).iter().map(|record| record.status).collect();
+        let mut codes: Vec<u16> = requests(&simulated).iter().map(|record| record.status).collect();
         codes.sort_unstable();
         assert_eq!(codes, [202, 409]);
     });
@@ -215,13 +218,13 @@ fn a_server_that_reboots_already_is_not_told_again() {
 #[test]
 fn a_reboot_of_before_counts_only_while_it_is_under_way() {
     on_paused_time(async {
-        let stage = stage();
-        let bench = Bench::new(&stage, cloud_access(&stage.sim)).await;
+        let simulated = test_cluster();
+        let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
         for (minutes, expect) in [(0, 1), (0, 1), (30, 2)] {
-            stage.sim.clock().sleep(Duration::from_secs(minutes * 60)).await;
-            let servers = bench.servers().await;
-            bench.attempt(&reboot(&servers.workers[0])).await.expect("it reboots");
-            assert_eq!(requests(&stage).len(), expect);
+            simulated.sim.clock().sleep(Duration::from_secs(minutes * 60)).await;
+            let servers = harness.servers().await;
+            harness.attempt(&reboot(&servers.workers[0])).await.expect("it reboots");
+            assert_eq!(requests(&simulated).len(), expect);
         }
     });
 }
@@ -230,20 +233,20 @@ fn a_reboot_of_before_counts_only_while_it_is_under_way() {
 #[test]
 fn a_server_that_is_off_or_busy_is_left_alone() {
     on_paused_time(async {
-        let stage = stage();
-        let bench = Bench::new(&stage, cloud_access(&stage.sim)).await;
-        let host = bench.servers().await.workers.remove(0);
+        let simulated = test_cluster();
+        let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
+        let host = harness.servers().await.workers.remove(0);
         for (status, task, kind) in
             [("ACTIVE", "image_snapshot", FailureKind::Transient), ("SHUTOFF", "", FailureKind::Permanent)]
         {
-            cloud(&stage).change(CloudKind::Server, host.id.as_str(), |server| {
+            cloud(&simulated).change(CloudKind::Server, host.id.as_str(), |server| {
                 server["status"] = json!(status);
                 server["OS-EXT-STS:task_state"] = json!(task);
             });
-            let refused = bench.attempt(&reboot(&host)).await.expect_err("it is not told");
+            let refused = harness.attempt(&reboot(&host)).await.expect_err("it is not told");
             assert_eq!(refused.kind, kind, "{refused}");
         }
-        assert_eq!(requests(&stage), []);
+        assert_eq!(requests(&simulated), []);
     });
 }
 
@@ -251,14 +254,14 @@ fn a_server_that_is_off_or_busy_is_left_alone() {
 #[test]
 fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
     on_paused_time(async {
-        let stage = stage();
-        let bench = Bench::new(&stage, cloud_access(&stage.sim)).await;
+        let simulated = test_cluster();
+        let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
         let check = CheckServers { cloud: "openstack".to_owned() };
-        assert_eq!(bench.attempt(&check).await.expect("it is looked at").blockers, Vec::<String>::new());
-        let off = bench.servers().await.workers.remove(1);
-        cloud(&stage).change(CloudKind::Server, off.id.as_str(), |server| server["status"] = json!("SHUTOFF"));
+        assert_eq!(harness.attempt(&check).await.expect("it is looked at").blockers, Vec::<String>::new());
+        let off = harness.servers().await.workers.remove(1);
+        cloud(&simulated).change(CloudKind::Server, off.id.as_str(), |server| server["status"] = json!("SHUTOFF"));
         let name = |node: &str, provider: &str| {
-            stage
+            simulated
                 .sim
                 .store()
                 .modify(&NODES, None, node, |node| node["spec"]["providerID"] = json!(provider))
@@ -267,8 +270,8 @@ fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
         name("master-0", "openstack:///8ad2d8a6-8d5a-4a8a-9ad4-0a0c2a7f4d11");
         name("master-1", "aws:///us-east-1a/i-0123456789");
         let Proof { input, approvals, .. } = proof();
-        stage.start(&input, &approvals, None, None).await.expect("the stage works");
-        let Ending::Failed(why) = stage.ending() else { panic!("{:?}", stage.ending()) };
+        simulated.start(&input, &approvals, None, None).await.expect("the stage works");
+        let RunOutcome::Failed(why) = simulated.ending() else { panic!("{:?}", simulated.ending()) };
         for finding in [
             "master-0 can't be rebooted by OpenStack: cloud openstack does not have its server",
             "master-1 can't be rebooted by OpenStack: its spec.providerID is not an OpenStack server",
@@ -276,10 +279,10 @@ fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
         ] {
             assert!(why.contains(finding), "{why}");
         }
-        assert_eq!((stage.effects(), requests(&stage)), (Vec::new(), Vec::new()));
+        assert_eq!((simulated.effects(), requests(&simulated)), (Vec::new(), Vec::new()));
 
-        let access = CloudAccess::application("http://openstack.sim/identity/v3", "nobody", Secret::new("wrong"));
-        let found = Bench::new(&stage, Some(access)).await.attempt(&check).await.expect("it is looked at").blockers;
+        let access = CloudAccess::application("http://openstack.sim/identity/v3", "unknown", Secret::new("wrong"));
+        let found = Harness::new(&simulated, Some(access)).await.attempt(&check).await.expect("it is looked at").blockers;
         assert!(
             found.iter().any(|line| line.starts_with("master-0, master-2, worker-0, worker-1 can't be rebooted")),
             "{found:?}"
@@ -291,11 +294,11 @@ fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
 #[test]
 fn a_plan_shows_the_request_to_each_server() {
     on_paused_time(async {
-        let stage = stage();
-        let bench = Bench::new(&stage, cloud_access(&stage.sim)).await;
+        let simulated = test_cluster();
+        let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
         let input = Json::of(&proof().input).expect("it is JSON");
-        let draft = draft(&bench.cluster, stage.clock(), "sdn-to-ovn", &input, &Estimates::default()).await;
-        let registry = windlass_workflows::register(Registry::new(), &bench.cluster);
+        let draft = draft(&harness.cluster, simulated.clock(), "sdn-to-ovn", &input, &Estimates::default()).await;
+        let registry = windlass_workflows::register(Registry::new(), &harness.cluster);
         let mut shown = Vec::new();
         for deed in draft.expect("the run can be foreseen").dry_run.deeds {
             if let DryRunStep::Activity { asked, .. } = deed.what
@@ -304,11 +307,11 @@ fn a_plan_shows_the_request_to_each_server() {
                 shown.extend(registry.requests(&asked.activity, &asked.input));
             }
         }
-        run(&stage, None).await;
+        run(&simulated, None).await;
         let made = |record: CloudRecord| {
             format!("{} {} {}", record.method, record.path.trim_start_matches("/compute/v2.1/"), record.body)
         };
-        assert_eq!(shown, requests(&stage).into_iter().map(made).collect::<Vec<_>>());
+        assert_eq!(shown, requests(&simulated).into_iter().map(made).collect::<Vec<_>>());
     });
 }
 
@@ -323,20 +326,20 @@ fn hosts_that_were_rebooted_by_hand_are_not_told_again() {
         shape.health_check_minutes = None;
         input["adopt"] = json!(true);
         approvals.push("adopt".to_owned());
-        let stage = Stage::new(workflow, shape, Scenario::default());
-        let store = stage.sim.store();
-        let wish = |operator: &mut serde_json::Value| operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
-        store.modify(&NETWORKS_OPERATOR, None, "cluster", wish).expect("it is there");
-        stage.sim.clock().sleep(Duration::from_secs(12 * 3600)).await;
+        let simulated = TestCluster::new(workflow, shape, Scenario::default());
+        let store = simulated.sim.store();
+        let desired = |operator: &mut serde_json::Value| operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
+        store.modify(&NETWORKS_OPERATOR, None, "cluster", desired).expect("it is there");
+        simulated.sim.clock().sleep(Duration::from_secs(12 * 3600)).await;
         let switch = |network: &mut serde_json::Value| network["spec"]["networkType"] = json!("OVNKubernetes");
         store.modify(&NETWORKS_CONFIG, None, "cluster", switch).expect("it is there");
-        stage.sim.clock().sleep(Duration::from_secs(180)).await;
-        let bench = Bench::new(&stage, cloud_access(&stage.sim)).await;
-        bench.attempt(&reboot(&bench.servers().await.workers[0])).await.expect("it is told");
-        stage.sim.clock().sleep(Duration::from_secs(30 * 60)).await;
-        stage.start(&input, &approvals, None, None).await.expect("the stage works");
-        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-        assert_eq!(requests(&stage).len(), 5);
-        each_rebooted(&stage.sim, 2, "prepared, switched");
+        simulated.sim.clock().sleep(Duration::from_secs(180)).await;
+        let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
+        harness.attempt(&reboot(&harness.servers().await.workers[0])).await.expect("it is told");
+        simulated.sim.clock().sleep(Duration::from_secs(30 * 60)).await;
+        simulated.start(&input, &approvals, None, None).await.expect("the stage works");
+        assert_eq!(simulated.ending(), RunOutcome::Completed, "{}", simulated.last_failure());
+        assert_eq!(requests(&simulated).len(), 5);
+        assert_each_rebooted(&simulated.sim, 2, "prepared, switched");
     });
 }

@@ -12,12 +12,12 @@ use windlass_engine::{
 };
 use windlass_sim::store::resources::NODES;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
-use windlass_tests::sshd::{Spoiled, Sshd};
+use windlass_tests::sshd::{HostFault, Sshd};
 
 const UNIT: &str = "windlass-reboot-run-node";
 
 /// A cluster of five nodes, and the hosts that an `sshd` has under their addresses.
-struct Scene {
+struct Harness {
     sim: Sim,
     cluster: Arc<Cluster>,
     clock: Arc<dyn Clock>,
@@ -29,7 +29,7 @@ fn address(boot: &Boot) -> String {
     boot.addresses.first().map(ToString::to_string).unwrap_or_default()
 }
 
-impl Scene {
+impl Harness {
     /// The first control-plane node comes first; the last worker's host is one that nobody gets into, if it is `locked`.
     async fn begin(locked: bool) -> Result<Option<Self>> {
         let shape = ClusterShape::default().with_nodes("3+2").map_err(anyhow::Error::msg)?;
@@ -84,62 +84,62 @@ async fn attempt<A: Activity<World = Cluster>>(
 /// Seen to fail with: the timer's state not asked for; the boot left out of the script.
 #[tokio::test]
 async fn a_host_is_armed_once_and_reboots_once() -> Result<()> {
-    let Some(scene) = Scene::begin(false).await? else { return Ok(()) };
-    let (boot, at) = (&scene.boots[0], address(&scene.boots[0]));
-    assert_eq!(scene.arm(boot).await?, RebootArmed::Armed);
-    assert_eq!(scene.arm(boot).await?, RebootArmed::AlreadyArmed);
-    assert_eq!((scene.sshd.units(&at)?, scene.waiting()?), (vec![UNIT.to_owned()], 1));
-    let told = scene.sshd.told(&at);
-    assert!(told.lines().count() == 1 && told.starts_with(&format!("--unit={UNIT} --on-active=")), "{told}");
-    scene.sshd.elapse(&at, "another-boot")?;
-    assert_eq!((scene.sshd.reboots(&at), scene.waiting()?), (1, 0));
+    let Some(harness) = Harness::begin(false).await? else { return Ok(()) };
+    let (boot, at) = (&harness.boots[0], address(&harness.boots[0]));
+    assert_eq!(harness.arm(boot).await?, RebootArmed::Armed);
+    assert_eq!(harness.arm(boot).await?, RebootArmed::AlreadyArmed);
+    assert_eq!((harness.sshd.units(&at)?, harness.waiting()?), (vec![UNIT.to_owned()], 1));
+    let reported = harness.sshd.command_log(&at);
+    assert!(reported.lines().count() == 1 && reported.starts_with(&format!("--unit={UNIT} --on-active=")), "{reported}");
+    harness.sshd.elapse(&at, "another-boot")?;
+    assert_eq!((harness.sshd.reboots(&at), harness.waiting()?), (1, 0));
 
     // Its kubelet has not said so yet: the boot is one that nobody knows.
-    let unknown = scene.arm(boot).await.unwrap_err();
+    let unknown = harness.arm(boot).await.unwrap_err();
     assert_eq!((unknown.kind, unknown.code.as_str()), (FailureKind::Transient, "unknown-boot"), "{unknown}");
     let name = boot.node.as_str();
-    scene.sim.store().modify(&NODES, None, name, |node| node["status"]["nodeInfo"]["bootID"] = "another-boot".into())?;
-    assert_eq!(scene.arm(boot).await?, RebootArmed::AlreadyRebooted { boot_id: "another-boot".to_owned() });
+    harness.sim.store().modify(&NODES, None, name, |node| node["status"]["nodeInfo"]["bootID"] = "another-boot".into())?;
+    assert_eq!(harness.arm(boot).await?, RebootArmed::AlreadyRebooted { boot_id: "another-boot".to_owned() });
 
     // Even a unit that is left over ends no other boot than its own.
-    scene.sshd.set_boot(&at, &boot.boot_id)?;
-    scene.sim.store().modify(&NODES, None, name, |node| node["status"]["nodeInfo"]["bootID"] = boot.boot_id.as_str().into())?;
-    assert_eq!(scene.arm(boot).await?, RebootArmed::Armed);
-    scene.sshd.set_boot(&at, "a-third-boot")?;
-    scene.sshd.elapse(&at, "a-fourth-boot")?;
-    assert_eq!(scene.sshd.reboots(&at), 1);
+    harness.sshd.set_boot(&at, &boot.boot_id)?;
+    harness.sim.store().modify(&NODES, None, name, |node| node["status"]["nodeInfo"]["bootID"] = boot.boot_id.as_str().into())?;
+    assert_eq!(harness.arm(boot).await?, RebootArmed::Armed);
+    harness.sshd.set_boot(&at, "a-third-boot")?;
+    harness.sshd.elapse(&at, "a-fourth-boot")?;
+    assert_eq!(harness.sshd.reboots(&at), 1);
     Ok(())
 }
 
 /// Seen to fail with: a broken connection said to have done nothing.
 #[tokio::test]
 async fn an_answer_that_is_lost_arms_nothing_twice() -> Result<()> {
-    let Some(scene) = Scene::begin(false).await? else { return Ok(()) };
-    let (boot, at) = (&scene.boots[1], address(&scene.boots[1]));
+    let Some(harness) = Harness::begin(false).await? else { return Ok(()) };
+    let (boot, at) = (&harness.boots[1], address(&harness.boots[1]));
     // First the answer to the question for the boot, which changes nothing; then that to the act.
-    scene.sshd.spoil(&at, Spoiled::HangsUp)?;
-    let asked = scene.arm(boot).await.unwrap_err();
-    assert_eq!((asked.kind, scene.waiting()?), (FailureKind::Transient, 0), "{asked}");
-    scene.sshd.spoil(&at, Spoiled::HangsUpOnceArmed)?;
-    let armed = scene.arm(boot).await.unwrap_err();
-    assert_eq!((armed.kind, scene.waiting()?), (FailureKind::Unknown, 1), "{armed}");
-    assert_eq!(scene.arm(boot).await?, RebootArmed::AlreadyArmed);
-    assert_eq!((scene.waiting()?, scene.sshd.told(&at).lines().count()), (1, 1));
+    harness.sshd.inject_fault(&at, HostFault::HangsUp)?;
+    let asked = harness.arm(boot).await.unwrap_err();
+    assert_eq!((asked.kind, harness.waiting()?), (FailureKind::Transient, 0), "{asked}");
+    harness.sshd.inject_fault(&at, HostFault::HangsUpOnceArmed)?;
+    let armed = harness.arm(boot).await.unwrap_err();
+    assert_eq!((armed.kind, harness.waiting()?), (FailureKind::Unknown, 1), "{armed}");
+    assert_eq!(harness.arm(boot).await?, RebootArmed::AlreadyArmed);
+    assert_eq!((harness.waiting()?, harness.sshd.command_log(&at).lines().count()), (1, 1));
     Ok(())
 }
 
 /// Seen to fail with: the host's boot not asked for.
 #[tokio::test]
 async fn another_host_behind_the_address_is_left_alone() -> Result<()> {
-    let Some(scene) = Scene::begin(false).await? else { return Ok(()) };
-    let (first, second) = (&scene.boots[3], &scene.boots[4]);
-    scene.sshd.set_boot(&address(first), &second.boot_id)?;
-    scene.sshd.set_boot(&address(second), &first.boot_id)?;
-    let refused = scene.arm(first).await.unwrap_err();
+    let Some(harness) = Harness::begin(false).await? else { return Ok(()) };
+    let (first, second) = (&harness.boots[3], &harness.boots[4]);
+    harness.sshd.set_boot(&address(first), &second.boot_id)?;
+    harness.sshd.set_boot(&address(second), &first.boot_id)?;
+    let refused = harness.arm(first).await.unwrap_err();
     assert_eq!((refused.kind, refused.code.as_str()), (FailureKind::Permanent, "wrong-host"), "{refused}");
     assert!(refused.message.contains(&format!("that is {}; nothing was changed", second.node)), "{refused}");
-    assert_eq!(scene.waiting()?, 0);
-    let [found] = scene.logins().await?.try_into().ok().context("one cause")?;
+    assert_eq!(harness.waiting()?, 0);
+    let [found] = harness.logins().await?.try_into().ok().context("one cause")?;
     assert!(found.starts_with(&format!("{}, {} can't be rebooted", first.node, second.node)), "{found}");
     assert!(found.contains("another host answers at its address"), "{found}");
     Ok(())
@@ -148,17 +148,17 @@ async fn another_host_behind_the_address_is_left_alone() -> Result<()> {
 /// Seen to fail with: only the first host asked; what `sudo` says not looked at.
 #[tokio::test]
 async fn every_host_that_lets_nobody_in_is_named_before_anything_changes() -> Result<()> {
-    let Some(scene) = Scene::begin(false).await? else { return Ok(()) };
-    assert_eq!(scene.logins().await?, Vec::<String>::new());
-    let Some(scene) = Scene::begin(true).await? else { return Ok(()) };
-    scene.sshd.spoil(&address(&scene.boots[0]), Spoiled::AsksForPassword)?;
-    let found = scene.logins().await?;
-    let says = |boot: &Boot, what: &str| found.iter().any(|line| line.starts_with(boot.node.as_str()) && line.contains(what));
-    assert!(says(&scene.boots[0], "can't be rebooted over ssh as core: sudo: a password is required"), "{found:?}");
-    assert!(says(&scene.boots[4], "can't be rebooted over ssh as core: Permission denied"), "{found:?}");
+    let Some(harness) = Harness::begin(false).await? else { return Ok(()) };
+    assert_eq!(harness.logins().await?, Vec::<String>::new());
+    let Some(harness) = Harness::begin(true).await? else { return Ok(()) };
+    harness.sshd.inject_fault(&address(&harness.boots[0]), HostFault::AsksForPassword)?;
+    let found = harness.logins().await?;
+    let expected = |boot: &Boot, what: &str| found.iter().any(|line| line.starts_with(boot.node.as_str()) && line.contains(what));
+    assert!(expected(&harness.boots[0], "can't be rebooted over ssh as core: sudo: a password is required"), "{found:?}");
+    assert!(expected(&harness.boots[4], "can't be rebooted over ssh as core: Permission denied"), "{found:?}");
     assert_eq!(found.len(), 2);
-    let refused = scene.arm(&scene.boots[4]).await.unwrap_err();
+    let refused = harness.arm(&harness.boots[4]).await.unwrap_err();
     assert!(refused.message.contains("must log in without a prompt"), "{refused}");
-    assert_eq!(scene.waiting()?, 0);
+    assert_eq!(harness.waiting()?, 0);
     Ok(())
 }

@@ -10,11 +10,11 @@ use windlass_runner::{
 };
 use windlass_sim::check::ClusterBaseline;
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::Stage;
+use windlass_tests::TestCluster;
 
 #[tokio::test(start_paused = true)]
 async fn an_interrupted_run_resumes_and_completes() {
-    let cluster = Stage::new("eus-update", ClusterShape::default(), Scenario::calm());
+    let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::calm());
     let baseline = ClusterBaseline::of(&cluster.sim);
     let access = ClusterAccess {
         endpoint: ClusterEndpoint::Client(kube::Client::new(cluster.sim.service(), "default")),

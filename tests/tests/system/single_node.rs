@@ -4,24 +4,24 @@ use serde_json::json;
 use windlass_engine::Event;
 use windlass_sim::check::ClusterBaseline;
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{Ending, Stage};
+use windlass_tests::{RunOutcome, TestCluster};
 
 /// Drives an update to its end, and says which writes reached health checks.
 async fn health_check_writes(nodes: &str) -> Vec<String> {
     let shape = ClusterShape::default().with_nodes(nodes).expect("a shape");
-    let stage = Stage::new("eus-update", shape, Scenario::calm());
-    let before = ClusterBaseline::of(&stage.sim);
+    let cluster = TestCluster::new("eus-update", shape, Scenario::calm());
+    let before = ClusterBaseline::of(&cluster.sim);
     let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});
     let approvals = ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"].map(str::to_owned);
-    stage.start(&input, &approvals, None, None).await.expect("the stage works");
-    assert_eq!(stage.ending(), Ending::Completed, "{nodes}");
-    let broken: Vec<String> = before.check_update(&stage.sim, &["4.17.11", "4.18.5"]).iter().map(ToString::to_string).collect();
+    cluster.start(&input, &approvals, None, None).await.expect("the stage works");
+    assert_eq!(cluster.ending(), RunOutcome::Completed, "{nodes}");
+    let broken: Vec<String> = before.check_update(&cluster.sim, &["4.17.11", "4.18.5"]).iter().map(ToString::to_string).collect();
     assert_eq!(broken, Vec::<String>::new(), "{nodes}");
-    let held = stage
+    let held = cluster
         .history()
         .into_iter()
         .filter(|record| matches!(&record.event, Event::ChangeHeld { key, .. } if key.starts_with("machine-health-check")));
-    let writes: Vec<String> = stage.effects().into_iter().filter(|write| write.contains("/machinehealthchecks/")).collect();
+    let writes: Vec<String> = cluster.effects().into_iter().filter(|write| write.contains("/machinehealthchecks/")).collect();
     assert_eq!(held.count() * 2, writes.len(), "{nodes}: each pause is on record and given back: {writes:?}");
     writes
 }

@@ -15,13 +15,13 @@ use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 /// What must not be found in any file.
 const SECRET: &str = "hunter2-correct-horse";
 
-struct Rig {
+struct Harness {
     sim: Sim,
     server: SimServer,
     home: TempDir,
 }
 
-impl Rig {
+impl Harness {
     async fn start(shape: ClusterShape) -> Result<Self> {
         Self::start_at(shape, 1.0).await
     }
@@ -48,16 +48,16 @@ impl Rig {
 
     /// Takes a snapshot and says where it is.
     async fn snapshot(&self) -> Result<PathBuf> {
-        let said = self.windlass(&["snapshot"]).await?;
-        ensure!(said.status.success(), "{}", String::from_utf8_lossy(&said.stderr));
+        let output = self.windlass(&["snapshot"]).await?;
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         let path = self.home.path().join("cluster.yaml");
-        std::fs::write(&path, &said.stdout)?;
+        std::fs::write(&path, &output.stdout)?;
         Ok(path)
     }
 
     async fn plan(&self) -> Result<Value> {
-        let said = self.windlass(&["plan", "eus-update", "--to", "4.18", "-o", "json"]).await?;
-        serde_json::from_slice(&said.stdout).with_context(|| String::from_utf8_lossy(&said.stderr).into_owned())
+        let output = self.windlass(&["plan", "eus-update", "--to", "4.18", "-o", "json"]).await?;
+        serde_json::from_slice(&output.stdout).with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())
     }
 }
 
@@ -110,13 +110,13 @@ fn steps_from_the_first(plan: &Value) -> Vec<Value> {
 async fn a_cluster_comes_back_from_its_snapshot() -> Result<()> {
     let mut shape = ClusterShape { seed: 5, ..ClusterShape::default() };
     shape.pools[0].max_unavailable = "50%".to_owned();
-    let real = Rig::start(shape).await?;
+    let real = Harness::start(shape).await?;
     plant(real.sim.store())?;
     let path = real.snapshot().await?;
     let file = std::fs::read_to_string(&path)?;
     assert!(!file.contains(SECRET) && !file.contains("managedFields") && !file.contains("quay.io/harbour"), "it leaks");
 
-    let copy = Rig::start(SnapshotFile::load(&path)?.shape(99)).await?;
+    let copy = Harness::start(SnapshotFile::load(&path)?.shape(99)).await?;
     let same = |resource: &ResourceType, paths: &[&str]| {
         let (one, other) = (fields(real.sim.store(), resource, paths), fields(copy.sim.store(), resource, paths));
         assert_eq!(one, other, "{}", resource.plural);
@@ -141,13 +141,13 @@ async fn a_cluster_comes_back_from_its_snapshot() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_cluster_is_rehearsed_from_its_snapshot() -> Result<()> {
-    let real = Rig::start(ClusterShape::default().with_nodes("3+59")?).await?;
+    let real = Harness::start(ClusterShape::default().with_nodes("3+59")?).await?;
     let path = real.snapshot().await?;
     let from = path.to_string_lossy();
-    let said = real.windlass(&["rehearse", "--from", &from, "--faults", "F7", "eus-update", "-o", "json"]).await?;
-    let talk = String::from_utf8_lossy(&said.stderr);
-    let report: Value = serde_json::from_slice(&said.stdout).with_context(|| talk.clone().into_owned())?;
-    assert_eq!((said.status.code(), &report["state"]), (Some(0), &json!("completed")), "{report}");
+    let output = real.windlass(&["rehearse", "--from", &from, "--faults", "F7", "eus-update", "-o", "json"]).await?;
+    let talk = String::from_utf8_lossy(&output.stderr);
+    let report: Value = serde_json::from_slice(&output.stdout).with_context(|| talk.clone().into_owned())?;
+    assert_eq!((output.status.code(), &report["state"]), (Some(0), &json!("completed")), "{report}");
     let rebooted = report["reboots"].as_object().context("reboots by node")?;
     let nodes: Vec<String> = real.sim.reboot_counts().into_keys().collect();
     assert_eq!(rebooted.keys().cloned().collect::<Vec<_>>(), nodes);
@@ -156,14 +156,14 @@ async fn a_large_cluster_is_rehearsed_from_its_snapshot() -> Result<()> {
 }
 
 /// Updates a cluster of another seed with a paused pool until one of its nodes drains.
-async fn in_the_middle_of_an_update() -> Result<Rig> {
+async fn in_the_middle_of_an_update() -> Result<Harness> {
     let (version, channel) = ("4.16.21-rc.1".to_owned(), "eus-4.18".to_owned());
     let mut shape = ClusterShape { seed: 2, version, channel, ..ClusterShape::default() };
     shape.timing.operators_minutes = 5.0;
     shape.pools[1].paused = true;
-    let rig = Rig::start_at(shape, 900.0).await?;
+    let harness = Harness::start_at(shape, 900.0).await?;
     let release = |version: &str| {
-        rig.sim.update_document("eus-4.18")["nodes"]
+        harness.sim.update_document("eus-4.18")["nodes"]
             .as_array()
             .into_iter()
             .flatten()
@@ -172,9 +172,10 @@ async fn in_the_middle_of_an_update() -> Result<Rig> {
             .context("the release")
     };
     let update = json!({ "version": "4.17.11", "image": release("4.17.11")? });
-    rig.sim.store().modify(&CLUSTERVERSIONS, None, "version", |version| version["spec"]["desiredUpdate"] = update)?;
+    harness.sim.store().modify(&CLUSTERVERSIONS, None, "version", |version| version["spec"]["desiredUpdate"] = update)?;
     let worker_drains = || {
-        rig.sim
+        harness
+            .sim
             .store()
             .list(&NODES)
             .iter()
@@ -182,7 +183,7 @@ async fn in_the_middle_of_an_update() -> Result<Rig> {
     };
     for _ in 0..600 {
         if worker_drains() {
-            return Ok(rig);
+            return Ok(harness);
         }
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
@@ -219,16 +220,16 @@ async fn a_snapshot_taken_during_an_update_starts_with_the_update_completed() ->
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_of_any_id_is_rehearsed_from_its_snapshot() -> Result<()> {
-    let real = Rig::start(ClusterShape { seed: 2, version: "4.16.0-rc.4".to_owned(), ..ClusterShape::default() }).await?;
+    let real = Harness::start(ClusterShape { seed: 2, version: "4.16.0-rc.4".to_owned(), ..ClusterShape::default() }).await?;
     let path = real.snapshot().await?;
-    let said = real.windlass(&["rehearse", "--from", &path.to_string_lossy(), "cluster-update", "--to", "latest"]).await?;
-    assert_eq!(said.status.code(), Some(0), "{}", String::from_utf8_lossy(&said.stderr));
+    let output = real.windlass(&["rehearse", "--from", &path.to_string_lossy(), "cluster-update", "--to", "latest"]).await?;
+    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_file_that_is_no_snapshot_is_refused_with_the_place() -> Result<()> {
-    let real = Rig::start(ClusterShape::default()).await?;
+    let real = Harness::start(ClusterShape::default()).await?;
     let good: Value = serde_json::to_value(SnapshotFile::load(&real.snapshot().await?)?)?;
     let dir = tempfile::tempdir()?;
     let path = dir.path().join("cluster.yaml");

@@ -12,14 +12,14 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, Attempt, Clock, 
 use windlass_sim::shape::{CcoMode as Mode, CredentialsShape, MirrorShape};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
-struct Bench {
+struct Harness {
     /// The cluster lives as long as this.
     _sim: Sim,
     clock: Arc<dyn Clock>,
     cluster: Arc<Cluster>,
 }
 
-impl Bench {
+impl Harness {
     async fn new(shape: ClusterShape) -> Self {
         let epoch = Utc.with_ymd_and_hms(2026, 3, 2, 6, 0, 0).unwrap();
         let sim = Sim::start(shape, Scenario::calm(), SimClock::new(epoch, 1.0)).unwrap();
@@ -51,25 +51,25 @@ fn paused(scenario: impl Future<Output = ()>) {
 #[test]
 fn every_way_to_name_an_update_leads_to_one_release_or_a_reason() {
     paused(async {
-        let bench = Bench::new(ClusterShape::default()).await;
-        let newest = bench.resolve("eus-4.18", "newest", &[]).await.unwrap();
+        let harness = Harness::new(ClusterShape::default()).await;
+        let newest = harness.resolve("eus-4.18", "newest", &[]).await.unwrap();
         assert_eq!((Minor::of(&newest.release.version).to_string(), newest.disconnected), ("4.17".to_owned(), false));
         assert!(newest.release.version > newest.from.version && newest.release.image.contains("@sha256:"));
-        let same_minor = bench.resolve("stable-4.16", "newest", &[]).await.unwrap();
+        let same_minor = harness.resolve("stable-4.16", "newest", &[]).await.unwrap();
         assert_eq!(Minor::of(&same_minor.release.version), Minor::of(&newest.from.version));
-        let again = bench.resolve("eus-4.18", &newest.release.version.to_string(), &[]).await.unwrap();
+        let again = harness.resolve("eus-4.18", &newest.release.version.to_string(), &[]).await.unwrap();
         assert_eq!(again.release, newest.release);
         let digest = format!("mirror.example.com/ocp@{}", newest.release.digest());
-        let mirrored = bench.resolve("eus-4.18", &digest, &[]).await.unwrap();
+        let mirrored = harness.resolve("eus-4.18", &digest, &[]).await.unwrap();
         assert_eq!((&mirrored.release.version, &mirrored.release.image), (&newest.release.version, &digest));
-        let refused = async |wanted: &str, accept: &[&str]| bench.resolve("eus-4.18", wanted, accept).await.unwrap_err().code;
+        let refused = async |wanted: &str, accept: &[&str]| harness.resolve("eus-4.18", wanted, accept).await.unwrap_err().code;
         assert_eq!(refused("4.17.99", &[]).await, "not-offered");
         assert_eq!(refused("4.18.5", &[]).await, "giant-hop");
         assert_eq!(refused("4.16.1", &[]).await, "downgrade");
         assert_eq!(refused("newest", &["NoSuchRisk"]).await, "unknown-risk");
         // The graph has a risk on one of the next minor's releases that nobody has judged.
         assert_eq!(refused("4.17.10", &[]).await, "risk-not-accepted");
-        let risky = bench.resolve("eus-4.18", "4.17.10", &["MonitoringConfigReset"]).await.unwrap();
+        let risky = harness.resolve("eus-4.18", "4.17.10", &["MonitoringConfigReset"]).await.unwrap();
         assert!(risky.risks.iter().all(|risk| risk.accepted), "{:?}", risky.risks);
     });
 }
@@ -77,11 +77,11 @@ fn every_way_to_name_an_update_leads_to_one_release_or_a_reason() {
 #[test]
 fn risks_are_looked_at_once_more_and_a_withdrawn_edge_stops_the_request() {
     paused(async {
-        let bench = Bench::new(ClusterShape { channel: "eus-4.18".into(), ..ClusterShape::default() }).await;
-        let target = bench.resolve("eus-4.18", "newest", &[]).await.unwrap();
-        bench.run(CheckRisks { release: target.release.clone(), accepted: Vec::new() }).await.unwrap();
+        let harness = Harness::new(ClusterShape { channel: "eus-4.18".into(), ..ClusterShape::default() }).await;
+        let target = harness.resolve("eus-4.18", "newest", &[]).await.unwrap();
+        harness.run(CheckRisks { release: target.release.clone(), accepted: Vec::new() }).await.unwrap();
         let gone = Release { version: "4.17.99".parse().unwrap(), image: format!("r@sha256:{}", "0".repeat(64)) };
-        let error = bench.run(CheckRisks { release: gone, accepted: Vec::new() }).await.unwrap_err();
+        let error = harness.run(CheckRisks { release: gone, accepted: Vec::new() }).await.unwrap_err();
         assert_eq!(error.code, "edge-withdrawn");
     });
 }
@@ -89,14 +89,14 @@ fn risks_are_looked_at_once_more_and_a_withdrawn_edge_stops_the_request() {
 #[test]
 fn another_update_server_is_set_and_given_back_unless_somebody_else_changed_it() {
     paused(async {
-        let bench = Bench::new(ClusterShape::default()).await;
+        let harness = Harness::new(ClusterShape::default()).await;
         let ours = Some("https://osus.example.com/api/upgrades_info/v1/graph".to_owned());
-        let seen = bench.run(SetUpstream { url: ours.clone(), seen: None }).await.unwrap().before;
+        let seen = harness.run(SetUpstream { url: ours.clone(), seen: None }).await.unwrap().before;
         assert_eq!(seen, None);
-        bench.run(SetUpstream { url: ours.clone(), seen: None }).await.unwrap();
-        let error = bench.run(SetUpstream { url: None, seen: Some("https://else.example.com/".to_owned()) }).await.unwrap_err();
+        harness.run(SetUpstream { url: ours.clone(), seen: None }).await.unwrap();
+        let error = harness.run(SetUpstream { url: None, seen: Some("https://else.example.com/".to_owned()) }).await.unwrap_err();
         assert_eq!(error.code, "upstream-changed");
-        bench.run(SetUpstream { url: None, seen: ours }).await.unwrap();
+        harness.run(SetUpstream { url: None, seen: ours }).await.unwrap();
     });
 }
 
@@ -106,9 +106,9 @@ fn a_disconnected_cluster_is_told_what_to_create() {
         let mirror =
             |source: &str| MirrorShape { source: source.into(), mirrors: vec!["mirror.example.com/ocp".into()], policy: false };
         let check = async |mirrors: Vec<MirrorShape>, findings: usize| {
-            let bench = Bench::new(ClusterShape { disconnected: true, mirrors, ..ClusterShape::default() }).await;
+            let harness = Harness::new(ClusterShape { disconnected: true, mirrors, ..ClusterShape::default() }).await;
             let image = format!("quay.io/openshift-release-dev/ocp-release@sha256:{}", "ab".repeat(32));
-            let found = bench.run(CheckDisconnected { release: Release::unnamed(image) }).await.unwrap();
+            let found = harness.run(CheckDisconnected { release: Release::unnamed(image) }).await.unwrap();
             assert_eq!(found.findings.len(), findings, "{:?}", found.findings);
         };
         check(vec![mirror("quay.io/openshift-release-dev")], 1).await;
@@ -121,16 +121,16 @@ fn a_disconnected_cluster_is_told_what_to_create() {
 fn a_cluster_with_hand_kept_credentials_permits_the_next_minor_once_it_is_told() {
     paused(async {
         let credentials = CredentialsShape { mode: Mode::Manual, root_secret: false, ..CredentialsShape::default() };
-        let bench = Bench::new(ClusterShape { credentials, ..ClusterShape::default() }).await;
-        let before = bench.run(ReadCredentials {}).await.unwrap();
+        let harness = Harness::new(ClusterShape { credentials, ..ClusterShape::default() }).await;
+        let before = harness.run(ReadCredentials {}).await.unwrap();
         assert_eq!((before.mode, before.platform.as_str()), (CredentialsMode::Manual, "AWS"));
         assert!(before.objection.as_deref().is_some_and(|why| why.starts_with("MissingUpgradeableAnnotation")), "{before:?}");
-        let release = bench.resolve("eus-4.18", "newest", &[]).await.unwrap().release;
+        let release = harness.resolve("eus-4.18", "newest", &[]).await.unwrap().release;
         assert!(before.needs_preparation(&release));
-        assert_eq!(bench.run(SetUpgradeableTo { to: "4.17".to_owned() }).await.unwrap_err().code, "bad-version");
-        bench.run(SetUpgradeableTo { to: release.version.to_string() }).await.unwrap();
-        bench.run(AwaitCredentialsUpgradeable {}).await.unwrap();
-        let after = bench.run(ReadCredentials {}).await.unwrap();
+        assert_eq!(harness.run(SetUpgradeableTo { to: "4.17".to_owned() }).await.unwrap_err().code, "bad-version");
+        harness.run(SetUpgradeableTo { to: release.version.to_string() }).await.unwrap();
+        harness.run(AwaitCredentialsUpgradeable {}).await.unwrap();
+        let after = harness.run(ReadCredentials {}).await.unwrap();
         assert!(!after.needs_preparation(&release) && after.objection.is_none(), "{after:?}");
     });
 }

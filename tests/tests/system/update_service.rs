@@ -18,7 +18,7 @@ use windlass_sim::shape::Extra;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 
 /// A cluster on loopback, and a service that is not its API server.
-struct Rig {
+struct Harness {
     sim: Sim,
     cluster: Arc<Cluster>,
     client: kube::Client,
@@ -26,7 +26,7 @@ struct Rig {
     folder: tempfile::TempDir,
 }
 
-impl Rig {
+impl Harness {
     async fn new(shape: ClusterShape) -> Self {
         let folder = tempfile::tempdir().expect("a folder can be made");
         let sim = Sim::start(shape, Scenario::calm(), SimClock::new(chrono::Utc::now(), 1.0));
@@ -129,24 +129,24 @@ async fn proxy(service: u16) -> u16 {
 /// upstream: `update-service-trust`
 #[tokio::test]
 async fn a_service_of_the_clusters_own_is_trusted_and_reached_through_the_proxy() {
-    let mut rig = Rig::new(ClusterShape::default()).await;
-    let (port, certificate) = service(rig.sim.update_document("eus-4.18")).await;
-    rig.ask_at(&format!("https://me:secret@localhost:{port}/graph")).await;
-    let refused = rig.resolve().await.expect_err("nobody vouches for it").message;
+    let mut harness = Harness::new(ClusterShape::default()).await;
+    let (port, certificate) = service(harness.sim.update_document("eus-4.18")).await;
+    harness.ask_at(&format!("https://me:secret@localhost:{port}/graph")).await;
+    let refused = harness.resolve().await.expect_err("the certificate is not trusted").message;
     let address = format!("the update service https://localhost:{port}/graph can't be reached from here: ");
     assert!(refused.starts_with(&address) && refused.contains("certificate"), "{refused}");
     assert!(refused.contains("`oc adm upgrade channel eus-4.18`") && refused.contains("--graph FILE"), "{refused}");
 
-    rig.trust(&certificate).await;
-    let path = rig.resolve().await.expect("its certificate is the cluster's");
+    harness.trust(&certificate).await;
+    let path = harness.resolve().await.expect("its certificate is the cluster's");
     assert_eq!(path.source, format!("https://localhost:{port}/graph"));
     assert!(path.hops.len() == 2 && path.hops.iter().all(|hop| hop.release.is_some()), "{path:?}");
 
     // Nothing listens on port 9 of loopback, but behind the kubeconfig's proxy the service does.
-    rig.ask_at("https://localhost:9/graph").await;
-    assert!(rig.resolve().await.expect_err("nothing listens").message.contains("refused"));
-    rig.connect_through(proxy(port).await).await;
-    assert_eq!(rig.resolve().await.expect("the proxy leads there").hops, path.hops);
+    harness.ask_at("https://localhost:9/graph").await;
+    assert!(harness.resolve().await.expect_err("nothing listens").message.contains("refused"));
+    harness.connect_through(proxy(port).await).await;
+    assert_eq!(harness.resolve().await.expect("the proxy leads there").hops, path.hops);
 }
 
 /// Catches: the releases of one architecture are pinned, which such a cluster is never offered.
@@ -154,9 +154,9 @@ async fn a_service_of_the_clusters_own_is_trusted_and_reached_through_the_proxy(
 /// upstream: `payload-architecture`
 #[tokio::test]
 async fn a_payload_for_all_architectures_is_told_by_its_digest() {
-    let rig = Rig::new(ClusterShape::default().with(Extra::MultiArch)).await;
-    let offered = rig.sim.update_document("eus-4.18").to_string();
-    let path = rig.resolve().await.expect("the service answers");
+    let harness = Harness::new(ClusterShape::default().with(Extra::MultiArch)).await;
+    let offered = harness.sim.update_document("eus-4.18").to_string();
+    let path = harness.resolve().await.expect("the service answers");
     let pinned: Vec<String> = path.hops.into_iter().filter_map(|hop| Some(hop.release?.image)).collect();
     assert!(pinned.len() == 2 && pinned.iter().all(|image| offered.contains(image)), "{pinned:?}");
 }

@@ -11,7 +11,7 @@ use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::update::verify::Healthy;
 use windlass_engine::{Activity as _, Event};
 use windlass_sim::{ClusterShape, Scenario, shape};
-use windlass_tests::{Ending, Stage, on_paused_time};
+use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
 /// `… ] "networkType"` lacks a comma, and `"hostPrefix": "23"` is no number.
 #[test]
@@ -34,35 +34,35 @@ fn row_000_range_that_is_none() {
 }
 
 /// A whole migration on a simulated cluster.
-fn migrate(judge: impl Fn(&Stage)) {
+fn migrate(verify: impl Fn(&TestCluster)) {
     on_paused_time(async {
         let shape =
             ClusterShape { network: shape::CniPlugin::Sdn, ..ClusterShape::default() }.with_nodes("3+2").expect("a shape");
-        let stage = Stage::new("sdn-to-ovn", shape, Scenario::default());
+        let cluster = TestCluster::new("sdn-to-ovn", shape, Scenario::default());
         let approvals = ["etcd-backup", "prepare-nodes", "switch-network"].map(str::to_owned);
-        stage.start(&json!({}), &approvals, None, None).await.expect("the stage works");
-        assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
-        judge(&stage);
+        cluster.start(&json!({}), &approvals, None, None).await.expect("the stage works");
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        verify(&cluster);
     });
 }
 
 /// The results of one kind in a run's history.
-fn results<T: serde::de::DeserializeOwned>(stage: &Stage) -> Vec<T> {
+fn results<T: serde::de::DeserializeOwned>(cluster: &TestCluster) -> Vec<T> {
     let result = |event: &Event| if let Event::ActivityCompleted { output, .. } = event { output.to().ok() } else { None };
-    stage.history().iter().filter_map(|record| result(&record.event)).collect()
+    cluster.history().iter().filter_map(|record| result(&record.event)).collect()
 }
 
 /// `shutdown -r -t 3`, of which systemd ignores `-t 3`; and `until oc rsh … shutdown`, which reboots twice where the answer is lost.
 #[test]
 fn row_000_shutdown_minus_t_and_row_001_until_oc_rsh() {
-    migrate(|stage| {
-        let told: Vec<String> = stage.effects().into_iter().filter(|effect| effect.contains("/exec?")).collect();
-        assert_eq!(told.len(), 5, "each host once: {told:?}");
-        for one in &told {
+    migrate(|cluster| {
+        let reported: Vec<String> = cluster.effects().into_iter().filter(|effect| effect.contains("/exec?")).collect();
+        assert_eq!(reported.len(), 5, "each host once: {reported:?}");
+        for one in &reported {
             assert!(one.contains("systemd-run") && one.contains("on-active") && one.contains("boot_id"), "{one}");
             assert!(!one.contains("shutdown"), "{one}");
         }
-        assert!(stage.sim.reboot_counts().values().all(|times| *times == 2), "{:?}", stage.sim.reboot_counts());
+        assert!(cluster.sim.reboot_counts().values().all(|times| *times == 2), "{:?}", cluster.sim.reboot_counts());
     });
 }
 
@@ -70,11 +70,11 @@ fn row_000_shutdown_minus_t_and_row_001_until_oc_rsh() {
 /// API says runs on it.
 #[test]
 fn row_001_column_of_the_node() {
-    migrate(|stage| {
-        let boots = results::<Boots>(stage).into_iter().next();
-        let told: Vec<String> = stage.effects().into_iter().filter(|effect| effect.contains("/exec?")).collect();
+    migrate(|cluster| {
+        let boots = results::<Boots>(cluster).into_iter().next();
+        let reported: Vec<String> = cluster.effects().into_iter().filter(|effect| effect.contains("/exec?")).collect();
         for boot in boots.expect("they were read").all() {
-            let own: Vec<&String> = told.iter().filter(|one| one.contains(&boot.boot_id)).collect();
+            let own: Vec<&String> = reported.iter().filter(|one| one.contains(&boot.boot_id)).collect();
             assert!(own.len() == 1 && own[0].contains(&format!("-{}", boot.node)), "{}: {own:?}", boot.node);
         }
     });
@@ -91,8 +91,8 @@ fn row_001_policy_by_the_name_of_a_file() {
 /// Three `oc wait` in sequence are no picture: operators, nodes and pools are judged together, three times in a row.
 #[test]
 fn row_001_three_waits_in_sequence() {
-    migrate(|stage| {
-        let samples: Vec<u32> = results::<Healthy>(stage).into_iter().map(|healthy| healthy.samples).collect();
+    migrate(|cluster| {
+        let samples: Vec<u32> = results::<Healthy>(cluster).into_iter().map(|healthy| healthy.samples).collect();
         assert!(samples.len() >= 4 && samples.iter().all(|found| *found == 3), "{samples:?}");
     });
 }

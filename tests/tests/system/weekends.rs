@@ -10,7 +10,7 @@ use windlass_engine::{Event, Record};
 use windlass_sim::check::ClusterBaseline;
 use windlass_sim::scenario::{PayloadFailure, When, WorldFault};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::{Ending, Stage, on_paused_time};
+use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
 /// Half of Saturday night. A hop takes seven hours at most, ten rounds of nodes take seven and some: one hop or one pool fits, never two.
 fn input() -> Value {
@@ -67,39 +67,39 @@ fn scenario() -> Scenario {
     }
 }
 
-fn stage() -> Stage {
-    Stage::new("eus-update", shape(), scenario())
+fn test_cluster() -> TestCluster {
+    TestCluster::new("eus-update", shape(), scenario())
 }
 
 /// The person who mends what a gate asks for, and resumes what stopped.
-async fn see_through(stage: &Stage) {
-    for _ in 0..MOST_VISITS {
-        if stage.ending() == Ending::Completed {
+async fn drive_to_end(cluster: &TestCluster) {
+    for _ in 0..MAX_VISITS {
+        if cluster.ending() == RunOutcome::Completed {
             return;
         }
-        mend(stage).await;
-        stage.resume(None).await.expect("the stage works");
+        fix(cluster).await;
+        cluster.resume(None).await.expect("the stage works");
     }
 }
 
 /// How long a person takes to look into what a gate says.
-const MENDING: Duration = Duration::from_secs(15 * 60);
+const FIX_TIME: Duration = Duration::from_secs(15 * 60);
 
 /// More visits than any one crash can need.
-const MOST_VISITS: usize = 12;
+const MAX_VISITS: usize = 12;
 
 /// What a person does before the run can go on, if anything.
-async fn mend(stage: &Stage) {
-    match stage.ending() {
-        Ending::AtGates(gates) => {
-            tokio::time::sleep(MENDING).await;
+async fn fix(cluster: &TestCluster) {
+    match cluster.ending() {
+        RunOutcome::AtGates(gates) => {
+            tokio::time::sleep(FIX_TIME).await;
             for gate in gates {
-                let told = stage.send(Action::Approve { gate, in_advance: false, seen: None, plan: None });
-                told.expect("the journal works").expect("the gate is open");
+                let reported = cluster.send(Action::Approve { gate, in_advance: false, seen: None, plan: None });
+                reported.expect("the journal works").expect("the gate is open");
             }
         }
-        Ending::Parked(_) => stage.send(Action::Unpark).expect("the journal works").expect("it is parked"),
-        Ending::Completed | Ending::Failed(_) | Ending::Stuck(_) => {}
+        RunOutcome::Parked(_) => cluster.send(Action::Unpark).expect("the journal works").expect("it is parked"),
+        RunOutcome::Completed | RunOutcome::Failed(_) | RunOutcome::Stuck(_) => {}
     }
 }
 
@@ -118,12 +118,12 @@ fn weekends(history: &[Record]) -> Vec<(String, String)> {
 #[test]
 fn it_keeps_four_windows_and_ends_well() {
     on_paused_time(async {
-        let stage = stage();
-        let baseline = ClusterBaseline::of(&stage.sim);
-        stage.start(&input(), &approvals(), None, None).await.expect("the stage works");
-        see_through(&stage).await;
-        assert_eq!(stage.ending(), Ending::Completed);
-        let begun: Vec<(String, String)> = weekends(&stage.history());
+        let cluster = test_cluster();
+        let baseline = ClusterBaseline::of(&cluster.sim);
+        cluster.start(&input(), &approvals(), None, None).await.expect("the stage works");
+        drive_to_end(&cluster).await;
+        assert_eq!(cluster.ending(), RunOutcome::Completed);
+        let started: Vec<(String, String)> = weekends(&cluster.history());
         // Clocks go forward in the night of 28 March: its window has seven hours, and the worker pool needs more.
         let expect = [
             ("2026-03-07", "ask the cluster to update to 4.17.11"),
@@ -132,10 +132,10 @@ fn it_keeps_four_windows_and_ends_well() {
             ("2026-03-21", "unpause pool infra"),
             ("2026-04-04", "unpause pool worker"),
         ];
-        let begun: Vec<(&str, &str)> = begun.iter().map(|(day, what)| (day.as_str(), what.as_str())).collect();
-        assert_eq!(begun, expect);
+        let started: Vec<(&str, &str)> = started.iter().map(|(day, what)| (day.as_str(), what.as_str())).collect();
+        assert_eq!(started, expect);
         let violations: Vec<String> =
-            baseline.check_update(&stage.sim, &["4.17.11", "4.18.5"]).iter().map(ToString::to_string).collect();
+            baseline.check_update(&cluster.sim, &["4.17.11", "4.18.5"]).iter().map(ToString::to_string).collect();
         assert_eq!(violations, Vec::<String>::new());
     });
 }
@@ -143,29 +143,29 @@ fn it_keeps_four_windows_and_ends_well() {
 #[test]
 fn killed_at_every_boundary_of_its_journal_it_writes_the_same() {
     let calm = on_paused_time(async {
-        let stage = stage();
-        stage.start(&input(), &approvals(), None, None).await.expect("the stage works");
-        see_through(&stage).await;
-        stage.effects()
+        let cluster = test_cluster();
+        cluster.start(&input(), &approvals(), None, None).await.expect("the stage works");
+        drive_to_end(&cluster).await;
+        cluster.effects()
     });
     let (kills, stormy) = on_paused_time(async {
-        let stage = stage();
-        stage.start(&input(), &approvals(), Some(1), None).await.expect("the stage works");
+        let cluster = test_cluster();
+        cluster.start(&input(), &approvals(), Some(1), None).await.expect("the stage works");
         let mut kills = 1;
-        while stage.ending() != Ending::Completed {
-            assert!(kills < MOST_KILLS, "the run does not get on: {:?}", stage.ending());
-            mend(&stage).await;
+        while cluster.ending() != RunOutcome::Completed {
+            assert!(kills < MAX_KILLS, "the run does not get on: {:?}", cluster.ending());
+            fix(&cluster).await;
             // One append says that the run was taken up again, one gets it further, and with the next one the worker dies.
-            let journal = stage.journal.reopen();
+            let journal = cluster.journal.reopen();
             journal.fail_after(2);
-            stage.drive(Box::new(journal), None, None).await.expect("the stage works");
+            cluster.drive(Box::new(journal), None, None).await.expect("the stage works");
             kills += 1;
         }
-        (kills, stage.effects())
+        (kills, cluster.effects())
     });
     assert!(kills > 50, "{kills} kills are not every boundary");
     assert_eq!(stormy, calm);
 }
 
 /// Twice as many as the run has boundaries.
-const MOST_KILLS: usize = 400;
+const MAX_KILLS: usize = 400;

@@ -5,7 +5,7 @@ use std::os::unix::fs::{PermissionsExt as _, chown, symlink};
 use std::path::Path;
 
 use crate::borders::{TestCluster, expect, run, stored};
-use crate::support::{Place, crafted};
+use crate::support::{CliHarness, crafted};
 
 const NOTE: &str = "note 22222222 seen";
 
@@ -17,21 +17,21 @@ fn mode(path: &Path) -> u32 {
     path.metadata().expect("it is there").permissions().mode() & 0o7777
 }
 
-fn with_journal() -> Place {
-    let place = Place::new();
-    crafted(&place.journal());
-    place
+fn with_journal() -> CliHarness {
+    let cli = CliHarness::new();
+    crafted(&cli.journal());
+    cli
 }
 
 #[test]
 fn a_folder_that_was_there_keeps_its_mode() {
     for (before, code, text) in [(0o1777, 1, "other users can write to it"), (0o755, 0, "completed")] {
-        let place = Place::new();
-        fs::create_dir(place.journal()).unwrap();
-        chmod(&place.journal(), before);
-        expect(&place.windlass(&["rehearse", "cluster-update"]), code, text);
-        assert_eq!(mode(&place.journal()), before);
-        let made: Vec<u32> = fs::read_dir(place.journal()).unwrap().map(|entry| mode(&entry.unwrap().path()) & 0o77).collect();
+        let cli = CliHarness::new();
+        fs::create_dir(cli.journal()).unwrap();
+        chmod(&cli.journal(), before);
+        expect(&cli.windlass(&["rehearse", "cluster-update"]), code, text);
+        assert_eq!(mode(&cli.journal()), before);
+        let made: Vec<u32> = fs::read_dir(cli.journal()).unwrap().map(|entry| mode(&entry.unwrap().path()) & 0o77).collect();
         assert!(made.iter().all(|others| *others == 0) && made.is_empty() == (code == 1), "{made:?}");
     }
 }
@@ -39,41 +39,41 @@ fn a_folder_that_was_there_keeps_its_mode() {
 #[test]
 fn no_link_in_a_journal_is_followed() {
     for name in ["worker.lock", "incarnation", "journal.id", "log", "log/00000001.seg", "store", "store/mark"] {
-        let place = with_journal();
-        let (link, mine) = (place.journal().join(name), place.path("mine"));
+        let cli = with_journal();
+        let (link, mine) = (cli.journal().join(name), cli.path("mine"));
         fs::rename(&link, &mine).unwrap();
         symlink(&mine, &link).unwrap();
         let before = stored(&mine);
-        expect(&run(&place, NOTE), 1, "it is a symbolic link");
+        expect(&run(&cli, NOTE), 1, "it is a symbolic link");
         assert!(stored(&mine) == before, "{name} was written through");
     }
 }
 
 #[test]
 fn a_journal_that_others_can_read_is_reported_and_one_that_they_can_change_is_refused() {
-    let place = with_journal();
-    assert!(!run(&place, NOTE).err.contains("warning"));
-    let segment = place.journal().join("log/00000001.seg");
+    let cli = with_journal();
+    assert!(!run(&cli, NOTE).err.contains("warning"));
+    let segment = cli.journal().join("log/00000001.seg");
     segment.ancestors().take(3).for_each(|path| chmod(path, 0o755));
-    expect(&run(&place, NOTE), 0, "other users can read the journal; fix it with: chmod -R go= ");
+    expect(&run(&cli, NOTE), 0, "other users can read the journal; fix it with: chmod -R go= ");
     chmod(&segment, 0o666);
-    expect(&run(&place, NOTE), 1, "other users can write to it (mode 0666)");
-    expect(&run(&place, "list"), 0, "other users can write to it");
+    expect(&run(&cli, NOTE), 1, "other users can write to it (mode 0666)");
+    expect(&run(&cli, "list"), 0, "other users can write to it");
 }
 
 #[test]
 fn a_key_or_journal_that_is_not_ours_alone_is_refused() {
-    let place = with_journal();
-    let key = place.journal().join("signing.key");
-    expect(&run(&place, "export 11111111"), 0, "");
+    let cli = with_journal();
+    let key = cli.journal().join("signing.key");
+    expect(&run(&cli, "export 11111111"), 0, "");
     chmod(&key, 0o644);
-    expect(&run(&place, "export 11111111"), 1, "other users have access to it (mode 0644)");
+    expect(&run(&cli, "export 11111111"), 1, "other users have access to it (mode 0644)");
     chmod(&key, 0o600);
     // Only root can give files away.
     if rustix::process::geteuid().is_root() {
-        for (path, command) in [(key, "export 11111111"), (place.journal(), NOTE)] {
+        for (path, command) in [(key, "export 11111111"), (cli.journal(), NOTE)] {
             chown(path, Some(4242), None).unwrap();
-            expect(&run(&place, command), 1, "belongs to another user (uid 4242)");
+            expect(&run(&cli, command), 1, "belongs to another user (uid 4242)");
         }
     }
 }
@@ -81,10 +81,10 @@ fn a_key_or_journal_that_is_not_ours_alone_is_refused() {
 #[test]
 fn a_plan_file_is_private_and_not_written_through_a_link() {
     let cluster = TestCluster::new();
-    let file = cluster.place.path("mine");
+    let file = cluster.cli.path("mine");
     cluster.write("mine", "kept");
     chmod(&file, 0o666);
-    symlink(&file, cluster.place.path("link")).unwrap();
+    symlink(&file, cluster.cli.path("link")).unwrap();
     expect(&cluster.run("plan eus-update --to 4.18 --out link"), 1, "it is a symbolic link");
     assert_eq!(stored(&file), "kept");
     expect(&cluster.run("plan eus-update --to 4.18 --out mine"), 0, "");

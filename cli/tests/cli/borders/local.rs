@@ -10,7 +10,7 @@ use windlass_sim::{ClusterShape, Scenario};
 use windlass_workflows::PlanFile;
 
 use crate::borders::{MARK, TestCluster, expect, listen, run, stored};
-use crate::support::Said;
+use crate::support::CommandOutput;
 
 const UPDATE: &str = "cluster-update --to latest --probes probes.yaml";
 const ALLOW: &str = "--allow-http 127.0.0.1";
@@ -25,21 +25,21 @@ fn with_probes() -> (TestCluster, Receiver<String>) {
     (cluster, requests)
 }
 
-fn expect_listed(said: &Said, code: i32) {
-    expect(said, code, "  run sh -c 'touch ran'\n  send the token in token to http://127.0.0.1:");
+fn expect_listed(output: &CommandOutput, code: i32) {
+    expect(output, code, "  run sh -c 'touch ran'\n  send the token in token to http://127.0.0.1:");
 }
 
 /// Nothing is used before the answer, and all of it after the command that was proposed.
 fn expect_question(cluster: &TestCluster, requests: &Receiver<String>, command: &str) {
     let asked = cluster.run(&format!("{command} --allow-local 0123"));
     expect_listed(&asked, 3);
-    assert!(requests.try_recv().is_err() && !cluster.place.path("ran").exists());
+    assert!(requests.try_recv().is_err() && !cluster.cli.path("ran").exists());
     let (_, next) = asked.err.rsplit_once("next: windlass ").expect("a way on");
-    let allowed = run(&cluster.place, next);
-    assert!(!allowed.err.contains("needs your permission"), "{}", allowed.whole());
+    let allowed = run(&cluster.cli, next);
+    assert!(!allowed.err.contains("needs your permission"), "{}", allowed.transcript());
     expect(&cluster.run(&format!("resume --yes {ALLOW}")), 0, "");
     assert!(requests.try_recv().is_ok_and(|request| request.contains(&format!("Bearer {MARK}"))));
-    assert!(cluster.place.path("ran").exists());
+    assert!(cluster.cli.path("ran").exists());
 }
 
 #[test]
@@ -48,9 +48,9 @@ fn a_colleagues_plan_runs_and_sends_nothing_before_it_is_allowed() {
     let planned = cluster.run(&format!("--journal theirs plan {UPDATE} --out plan.json --valid 60d"));
     expect_listed(&planned, 0);
     let key = planned.err.split("your key ").nth(1).and_then(|rest| rest.lines().next()).unwrap();
-    let (kubeconfig, plan) = (cluster.server.kubeconfig().to_str().unwrap(), cluster.place.path("plan.json"));
+    let (kubeconfig, plan) = (cluster.server.kubeconfig().to_str().unwrap(), cluster.cli.path("plan.json"));
     let start = ["--kubeconfig", kubeconfig, "start", "--plan", plan.to_str().unwrap(), "--signer", key];
-    let refused = cluster.place.on_terminal(&start, "n\n");
+    let refused = cluster.cli.on_terminal(&start, "n\n");
     expect(&refused, 3, "Allow this on your machine? [y/N]");
     assert!(!refused.out.contains("--allow-local"), "{}", refused.out);
     expect_question(&cluster, &requests, &format!("start --plan plan.json --signer {key} --yes {ALLOW}"));
@@ -62,9 +62,9 @@ fn ones_own_plan_is_asked_about_only_if_it_did_not_show_its_commands() {
     cluster.run(&format!("plan {UPDATE} --out plan.json --valid 60d"));
     let start = format!("start --plan plan.json {ALLOW}");
     expect(&cluster.run(&start), 3, "no terminal to confirm on");
-    let mut earlier: PlanFile = serde_json::from_str(&stored(&cluster.place.path("plan.json"))).unwrap();
+    let mut earlier: PlanFile = serde_json::from_str(&stored(&cluster.cli.path("plan.json"))).unwrap();
     earlier.plan.local.clear();
-    let key = Ed25519KeyPair::from_pkcs8(&std::fs::read(cluster.place.journal().join("signing.key")).unwrap()).unwrap();
+    let key = Ed25519KeyPair::from_pkcs8(&std::fs::read(cluster.cli.journal().join("signing.key")).unwrap()).unwrap();
     cluster.write(
         "plan.json",
         &earlier.signed(STANDARD.encode(key.public_key()), &|bytes| STANDARD.encode(key.sign(bytes))).unwrap(),
@@ -75,11 +75,11 @@ fn ones_own_plan_is_asked_about_only_if_it_did_not_show_its_commands() {
 #[test]
 fn an_adopted_run_runs_and_sends_nothing_before_it_is_allowed() {
     let (cluster, requests) = with_probes();
-    std::fs::create_dir(cluster.place.path("share")).unwrap();
+    std::fs::create_dir(cluster.cli.path("share")).unwrap();
     let asked = cluster.run(&format!("--journal theirs start {UPDATE} --mirror share --mirror-required {ALLOW}"));
     let (_, start) = asked.err.rsplit_once("next: windlass ").unwrap();
-    expect(&run(&cluster.place, start), 3, "waiting for approval");
-    std::fs::remove_file(cluster.place.path("ran")).unwrap();
+    expect(&run(&cluster.cli, start), 3, "waiting for approval");
+    std::fs::remove_file(cluster.cli.path("ran")).unwrap();
     assert!(requests.try_iter().count() > 0);
     expect_question(&cluster, &requests, &format!("adopt --from share {ALLOW}"));
 }

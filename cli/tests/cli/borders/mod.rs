@@ -14,7 +14,7 @@ use std::sync::mpsc::{Receiver, channel};
 use tokio::runtime::Runtime;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 
-use crate::support::{Place, Said};
+use crate::support::{CliHarness, CommandOutput};
 
 /// Every secret of these tests has this in it.
 const MARK: &str = "S3CR3T";
@@ -24,7 +24,7 @@ const SECRETS: &str = "https://ana:S3CR3T@example.com/?sig=S3CR3T password=S3CR3
 
 /// A served cluster, and a home in which the command is run against it.
 struct TestCluster {
-    place: Place,
+    cli: CliHarness,
     sim: Sim,
     server: SimServer,
     runtime: Runtime,
@@ -36,35 +36,39 @@ impl TestCluster {
     }
 
     fn of(shape: ClusterShape, scenario: Scenario) -> Self {
-        let (place, runtime) = (Place::new(), Runtime::new().expect("a runtime"));
+        let (cli, runtime) = (CliHarness::new(), Runtime::new().expect("a runtime"));
         let (sim, server) = runtime.block_on(async {
             let sim = Sim::start(shape, scenario, SimClock::new(chrono::Utc::now(), 1500.0)).expect("a cluster");
-            let server = windlass_tests::serve(&sim, &place.path("sim")).await;
+            let server = windlass_tests::serve(&sim, &cli.path("sim")).await;
             (sim, server)
         });
-        Self { place, sim, server, runtime }
+        Self { cli, sim, server, runtime }
     }
 
     /// Runs a command line as it is typed in that home.
-    fn run(&self, line: &str) -> Said {
-        run(&self.place, &format!("--kubeconfig {} {line}", self.server.kubeconfig().display()))
+    fn run(&self, line: &str) -> CommandOutput {
+        run(&self.cli, &format!("--kubeconfig {} {line}", self.server.kubeconfig().display()))
     }
 
     fn write(&self, name: &str, text: &str) {
-        std::fs::write(self.place.path(name), text).expect("the file can be written");
+        std::fs::write(self.cli.path(name), text).expect("the file can be written");
     }
 }
 
-fn run(place: &Place, line: &str) -> Said {
+fn run(cli: &CliHarness, line: &str) -> CommandOutput {
     let words = shlex::split(line).expect("a command line");
-    let output = place.command(&[]).args(words).current_dir(place.path("")).output().expect("the binary runs");
+    let output = cli.command(&[]).args(words).current_dir(cli.path("")).output().expect("the binary runs");
     let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    Said { out, err, code: output.status.code().unwrap_or(-1) }
+    CommandOutput { out, err, code: output.status.code().unwrap_or(-1) }
 }
 
 #[track_caller]
-fn expect(said: &Said, code: i32, text: &str) {
-    assert!(said.code == code && said.whole().contains(text), "expected exit {code} and {text:?}:\n{}", said.whole());
+fn expect(reported: &CommandOutput, code: i32, text: &str) {
+    assert!(
+        reported.code == code && reported.transcript().contains(text),
+        "expected exit {code} and {text:?}:\n{}",
+        reported.transcript()
+    );
 }
 
 /// The content of a file, or of all files below a directory.

@@ -6,12 +6,12 @@ use windlass_engine::{Event, Json};
 use windlass_sim::store::resources::{CLUSTEROPERATORS, CONFIGMAPS};
 
 use crate::borders::{MARK, SECRETS, TestCluster, expect, listen, run, stored};
-use crate::support::{Place, append, crafted, id, open, started};
+use crate::support::{CliHarness, append, crafted, id, open, started};
 
 #[track_caller]
-fn expect_no_secret(place: &str, text: &str) {
+fn expect_no_secret(cli: &str, text: &str) {
     let found = text.split(['\n', '\0']).find(|line| line.contains(MARK));
-    assert!(found.is_none(), "{place} has a secret: {found:?}");
+    assert!(found.is_none(), "{cli} has a secret: {found:?}");
 }
 
 #[test]
@@ -33,20 +33,20 @@ fn what_operators_servers_and_commands_say_is_stored_without_secrets() {
         "commands": [{"program": "sh", "args": ["check.sh"]}],
     });
     cluster.write("probes.yaml", &probes.to_string());
-    std::fs::create_dir(cluster.place.path("share")).unwrap();
+    std::fs::create_dir(cluster.cli.path("share")).unwrap();
     for (command, code, text) in [
         ("snapshot", 0, "password=REDACTED"),
         ("plan cluster-update --to latest --probes probes.yaml --out plan.json", 0, "request the address in address"),
         (&format!("start --plan plan.json --yes --mirror share --reason '{SECRETS}'"), 3, "sh: ended with exit status: 3"),
         ("export latest export.jsonl --no-redact", 0, ""),
     ] {
-        let said = cluster.run(&format!("-vv --allow-http 127.0.0.1 {command}"));
-        expect(&said, code, text);
-        expect_no_secret(command, &said.whole());
+        let output = cluster.run(&format!("-vv --allow-http 127.0.0.1 {command}"));
+        expect(&output, code, text);
+        expect_no_secret(command, &output.transcript());
     }
     assert!(requests.try_iter().any(|request| request.starts_with(&format!("GET /{MARK} "))));
     for name in ["plan.json", "journal", "share", "export.jsonl"] {
-        let text = stored(&cluster.place.path(name));
+        let text = stored(&cluster.cli.path(name));
         assert!(text.contains("password=REDACTED"), "{name}");
         expect_no_secret(name, &text);
     }
@@ -54,8 +54,8 @@ fn what_operators_servers_and_commands_say_is_stored_without_secrets() {
 
 #[test]
 fn what_people_paste_is_stored_without_secrets() {
-    let place = Place::new();
-    crafted(&place.journal());
+    let cli = CliHarness::new();
+    crafted(&cli.journal());
     for command in [
         "note 2222 TEXT",
         "approve 2222 release-pool-worker --reason TEXT",
@@ -63,19 +63,19 @@ fn what_people_paste_is_stored_without_secrets() {
         "mark-done 3333 1 --evidence TEXT --reason TEXT",
         "cancel 4444 --reason TEXT",
     ] {
-        expect(&run(&place, &command.replace("TEXT", &format!("'{SECRETS}'"))), 0, "");
+        expect(&run(&cli, &command.replace("TEXT", &format!("'{SECRETS}'"))), 0, "");
     }
-    expect_no_secret("the journal", &stored(&place.journal()));
+    expect_no_secret("the journal", &stored(&cli.journal()));
 }
 
 #[test]
 fn an_input_with_a_secret_is_refused_without_repeating_it() {
     let cluster = TestCluster::new();
     let refused = |options: &str| {
-        let said = cluster.run(&format!("plan eus-update --to 4.18 --out plan.json {options}"));
-        expect(&said, 2, "");
-        expect_no_secret(options, &said.whole());
-        assert!(!cluster.place.path("plan.json").exists());
+        let output = cluster.run(&format!("plan eus-update --to 4.18 --out plan.json {options}"));
+        expect(&output, 2, "");
+        expect_no_secret(options, &output.transcript());
+        assert!(!cluster.cli.path("plan.json").exists());
     };
     for url in ["https://ana:S3CR3T@127.0.0.1:1/", "https://ana:S3CR3T@x y/", "https://127.0.0.1:1/?sig=S3CR3T"] {
         refused(&format!("--upstream '{url}'"));
@@ -98,19 +98,19 @@ fn an_input_with_a_secret_is_refused_without_repeating_it() {
 
 #[test]
 fn an_export_leaves_out_what_an_earlier_version_recorded() {
-    let place = Place::new();
+    let cli = CliHarness::new();
     let payload = json!({
         "args": ["--token", "S3CR3T-1", "-pS3CR3T-2", "-u", "ana:S3CR3T-3", "-H", "Cookie: id=S3CR3T-4", "S3CR3T-7"],
         "urls": ["https://hooks.slack.com/services/T0/B0/S3CR3T-5", "https://example.com/?key=S3CR3T-6"],
     });
     let signal = Event::SignalReceived { signal: "plan".to_owned(), payload: Json::of(&payload).unwrap(), by: "ana".to_owned() };
-    let mut journal = open(&place.journal());
+    let mut journal = open(&cli.journal());
     append(&mut journal, id(1), 1, vec![(0, started()), (1, signal)]);
     Box::new(journal).close().unwrap();
-    std::fs::write(place.path("values"), "S3CR3T-7\r\n\r\n").unwrap();
-    let said = run(&place, "export latest --redact-file values");
-    expect(&said, 0, "REDACTED-7");
-    expect_no_secret("the export", &said.out);
+    std::fs::write(cli.path("values"), "S3CR3T-7\r\n\r\n").unwrap();
+    let output = run(&cli, "export latest --redact-file values");
+    expect(&output, 0, "REDACTED-7");
+    expect_no_secret("the export", &output.out);
 }
 
 /// Catches: what activities report is not scrubbed.
@@ -121,8 +121,8 @@ fn the_text_of_an_acknowledgement_is_stored_without_secrets() {
     cluster.sim.store().modify(&CONFIGMAPS, Some("openshift-config-managed"), "admin-gates", ask).unwrap();
     let asked = cluster.run("start eus-update --to 4.18");
     let (_, start) = asked.err.rsplit_once("next: windlass ").unwrap();
-    expect(&run(&cluster.place, start), 3, "waiting for approval at gate ack-hop-1");
-    let journal = stored(&cluster.place.journal());
+    expect(&run(&cluster.cli, start), 3, "waiting for approval at gate ack-hop-1");
+    let journal = stored(&cluster.cli.journal());
     expect_no_secret("the journal", &journal);
     assert!(journal.contains("password=REDACTED"));
 }

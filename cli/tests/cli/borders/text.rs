@@ -8,20 +8,20 @@ use windlass_sim::store::resources::ALL;
 use windlass_sim::{ApiService, SimClock, SimServer};
 
 use crate::borders::{MARK, SECRETS, TestCluster, expect, run, stored};
-use crate::support::{Place, Said, append, crafted, open};
+use crate::support::{CliHarness, CommandOutput, append, crafted, open};
 
 const HOSTILE: &str = "\x1b[2J\x1b]0;x\x07\u{9b}8m\r\u{202e}\nnext: FORGED\nTo continue now: FORGED\nFORGED";
 
 /// Returns whether the hostile text was shown at all.
 #[track_caller]
-fn stays_text(command: &str, said: &Said) -> bool {
-    assert_ne!(said.code, 101, "{command}: {}", said.err);
-    for line in said.whole().split('\n') {
+fn assert_escaped(command: &str, output: &CommandOutput) -> bool {
+    assert_ne!(output.code, 101, "{command}: {}", output.err);
+    for line in output.transcript().split('\n') {
         let is_forged =
             line.starts_with("FORGED") || line.trim_start().starts_with("next: FORGED") && !line.starts_with("      ");
         assert!(!is_forged && !line.contains(|c: char| c.is_control() || c == '\u{202e}'), "{command}: {line:?}");
     }
-    said.whole().contains("FORGED")
+    output.transcript().contains("FORGED")
 }
 
 /// Appends a text to each string whose field is chosen. Times stay: an object with a bad one is not read at all.
@@ -68,11 +68,11 @@ fn every_field_of_every_object_stays_text_and_is_stored_without_secrets() {
                 store.restore(kind, object);
             }
         }
-        let dir = cluster.place.path("frozen");
+        let dir = cluster.cli.path("frozen");
         let _server = cluster.runtime.block_on(async { SimServer::start(ApiService::new(store), &dir, 0).await }).unwrap();
-        let run = |command: &str| run(&cluster.place, &format!("--kubeconfig frozen/kubeconfig {command}"));
+        let run = |command: &str| run(&cluster.cli, &format!("--kubeconfig frozen/kubeconfig {command}"));
         for command in ["preflight -v eus-update --to 4.18", "plan eus-update --to 4.18 --graph graph.json --requests"] {
-            shown += usize::from(stays_text(&format!("{chosen:?}: {command}"), &run(command)));
+            shown += usize::from(assert_escaped(&format!("{chosen:?}: {command}"), &run(command)));
         }
         assert!(!run("snapshot -o json").out.contains(MARK), "{chosen:?}");
     }
@@ -81,28 +81,28 @@ fn every_field_of_every_object_stays_text_and_is_stored_without_secrets() {
 
 #[test]
 fn every_field_of_every_event_stays_text_and_json_stays_exact() {
-    let (clean, place) = (Place::new(), Place::new());
+    let (clean, cli) = (CliHarness::new(), CliHarness::new());
     crafted(&clean.journal());
     for command in ["note 2222 x", "pause 7777 --reason x", "cancel 4444 --reason x", "set-timeout 3333 1 2h --reason x"] {
         expect(&run(&clean, command), 0, "");
     }
-    let mut journal = open(&place.journal());
+    let mut journal = open(&cli.journal());
     for record in JournalReader::open(&clean.journal()).unwrap().records().map(Result::unwrap) {
         let mut event = serde_json::to_value(&record.event).unwrap();
         poison(&mut event, "", &|field| !["class", "kind", "verdict"].contains(&field), HOSTILE);
         append(&mut journal, record.run, record.seq, vec![(0, serde_json::from_str::<Event>(&event.to_string()).unwrap())]);
     }
     Box::new(journal).close().unwrap();
-    let check = |command: &str| stays_text(command, &run(&place, command));
+    let check = |command: &str| assert_escaped(command, &run(&cli, command));
     assert!(["list", "leftovers", "check", "approve 2222", "reject 2222", "resume 7777"].into_iter().all(check));
     for id in (1..=7).map(|number| number.to_string().repeat(8)) {
-        expect(&run(&place, &format!("export {id} {id}.jsonl")), 0, "");
+        expect(&run(&cli, &format!("export {id} {id}.jsonl")), 0, "");
         let commands = ["status ID", "explain ID", "history --all ID", "history ID.jsonl", "verify ID.jsonl", "replay ID.jsonl"];
         assert!(commands.iter().filter(|command| check(&command.replace("ID", &id))).count() >= 3);
     }
     let exact = json!(format!("ana@bastion{HOSTILE}")).to_string();
-    expect(&run(&place, "history 1111 -o json"), 0, &exact);
-    expect(&run(&place, "export 1111"), 0, &exact);
+    expect(&run(&cli, "history 1111 -o json"), 0, &exact);
+    expect(&run(&cli, "export 1111"), 0, &exact);
 }
 
 #[test]
@@ -111,17 +111,16 @@ fn the_author_of_a_plan_stays_text_and_file_names_are_quoted() {
     let name = "'ev$(touch x) il.json'";
     let plan = format!("plan eus-update --to 4.18 --out {name}");
     expect(&cluster.run(&plan), 0, &format!("next: windlass start --plan {name}\n"));
-    let mut theirs =
-        cluster.place.command(&["--journal", "theirs", "plan", "eus-update", "--to", "4.18", "--out", "theirs.json"]);
+    let mut theirs = cluster.cli.command(&["--journal", "theirs", "plan", "eus-update", "--to", "4.18", "--out", "theirs.json"]);
     theirs
         .env("USER", HOSTILE)
         .env("KUBECONFIG", cluster.server.kubeconfig())
-        .current_dir(cluster.place.path(""))
+        .current_dir(cluster.cli.path(""))
         .output()
         .unwrap();
-    assert!(stored(&cluster.place.path("theirs.json")).contains("FORGED"));
-    assert!(stays_text("start", &cluster.run("start --plan theirs.json")));
-    crafted(&cluster.place.journal());
+    assert!(stored(&cluster.cli.path("theirs.json")).contains("FORGED"));
+    assert!(assert_escaped("start", &cluster.run("start --plan theirs.json")));
+    crafted(&cluster.cli.journal());
     expect(&cluster.run("export 1111 'x y;z'"), 0, "windlass verify 'x y;z' --signer");
     for (command, code) in [("verify", 3), ("history", 0)] {
         expect(&cluster.run(&format!("--journal theirs {command} 'x y;z'")), code, "windlass verify 'x y;z' --signer");

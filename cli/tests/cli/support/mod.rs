@@ -12,25 +12,25 @@ use windlass_engine::{
 };
 
 /// What a call of the binary gave.
-pub(crate) struct Said {
+pub(crate) struct CommandOutput {
     pub(crate) out: String,
     pub(crate) err: String,
     pub(crate) code: i32,
 }
 
-impl Said {
+impl CommandOutput {
     /// Everything at once, for a snapshot.
-    pub(crate) fn whole(&self) -> String {
+    pub(crate) fn transcript(&self) -> String {
         format!("{}--- stderr\n{}--- exit {}\n", self.out, self.err, self.code)
     }
 }
 
 /// A place for one test: a home, and perhaps a journal.
-pub(crate) struct Place {
+pub(crate) struct CliHarness {
     dir: tempfile::TempDir,
 }
 
-impl Place {
+impl CliHarness {
     pub(crate) fn new() -> Self {
         Self { dir: tempfile::tempdir().expect("a temporary directory") }
     }
@@ -59,14 +59,14 @@ impl Place {
     }
 
     /// Runs it to its end. What differs from machine to machine and from day to day is replaced.
-    pub(crate) fn windlass(&self, args: &[&str]) -> Said {
+    pub(crate) fn windlass(&self, args: &[&str]) -> CommandOutput {
         let output = self.command(args).output().expect("the binary runs");
         let text = |bytes: &[u8]| self.redacted(&String::from_utf8_lossy(bytes));
-        Said { out: text(&output.stdout), err: text(&output.stderr), code: output.status.code().unwrap_or(-1) }
+        CommandOutput { out: text(&output.stdout), err: text(&output.stderr), code: output.status.code().unwrap_or(-1) }
     }
 
     /// Runs it on a terminal of its own, where these lines are typed. Everything that is shown comes back as `out`.
-    pub(crate) fn on_terminal(&self, args: &[&str], typed: &str) -> Said {
+    pub(crate) fn on_terminal(&self, args: &[&str], typed: &str) -> CommandOutput {
         let plain = self.command(args);
         let words = std::iter::once(plain.get_program()).chain(plain.get_args());
         let line: Vec<String> = words.map(|word| format!("'{}'", word.to_string_lossy())).collect();
@@ -79,7 +79,7 @@ impl Place {
         let output = child.wait_with_output().expect("it ends");
         drop(keyboard);
         let out = self.redacted(&String::from_utf8_lossy(&output.stdout).replace('\r', ""));
-        Said { out, err: String::new(), code: output.status.code().unwrap_or(-1) }
+        CommandOutput { out, err: String::new(), code: output.status.code().unwrap_or(-1) }
     }
 
     fn redacted(&self, text: &str) -> String {
@@ -137,10 +137,10 @@ pub(crate) fn append(journal: &mut dyn Journal, run: RunId, first_seq: u64, even
 /// its fork until it runs its own program.
 pub(crate) fn open(dir: &Path) -> DiskJournal {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    let patience = Instant::now() + Duration::from_secs(10);
+    let timeout = Instant::now() + Duration::from_secs(10);
     loop {
         match DiskJournal::open(dir, &clock, JournalOptions::default()) {
-            Err(JournalError::Locked { .. }) if Instant::now() < patience => std::thread::sleep(Duration::from_millis(5)),
+            Err(JournalError::Locked { .. }) if Instant::now() < timeout => std::thread::sleep(Duration::from_millis(5)),
             opened => return opened.expect("the journal opens"),
         }
     }

@@ -39,7 +39,7 @@ fn records(journal: &mut dyn Journal, run: RunId) -> Vec<Record> {
 }
 
 /// What a history says, without the numbers that each journal gives of its own.
-fn said(records: &[Record]) -> Vec<(RunId, u64, Timestamp, Event)> {
+fn contents(records: &[Record]) -> Vec<(RunId, u64, Timestamp, Event)> {
     records.iter().map(|record| (record.run, record.seq, record.at, record.event.clone())).collect()
 }
 
@@ -56,7 +56,7 @@ fn a_run_keeps_its_id_places_and_times_and_gets_new_global_numbers() {
         let theirs = history(run(1), 2_500);
         assert_eq!(import_run(journal, theirs.clone()).unwrap(), 2_500);
         let ours = records(journal, run(1));
-        assert_eq!(said(&ours), said(&theirs));
+        assert_eq!(contents(&ours), contents(&theirs));
         assert!(ours.iter().zip(4..).all(|(record, global)| record.global == global));
         assert!(journal.runs().unwrap().iter().all(|head| head.ended));
     }
@@ -69,7 +69,7 @@ fn a_run_that_is_there_already_is_completed_and_never_changed() {
     for held in 0..=10 {
         let mut journal = MemoryJournal::truncated(&theirs, held);
         assert_eq!(import_run(&mut journal, theirs.clone()).unwrap(), 10 - held, "{held} of 10 events were there");
-        assert_eq!(said(&journal.records()), said(&theirs), "{held} of 10 events were there");
+        assert_eq!(contents(&journal.records()), contents(&theirs), "{held} of 10 events were there");
         assert_eq!(import_run(&mut journal, theirs.clone()).unwrap(), 0, "again");
         assert_eq!(import_run(&mut journal, theirs[..held.max(1)].to_vec()).unwrap(), 0, "a beginning of what is there");
     }
@@ -79,7 +79,7 @@ fn a_run_that_is_there_already_is_completed_and_never_changed() {
         let mut journal = MemoryJournal::truncated(&other, 10);
         let refused = import_run(&mut journal, theirs.clone()).unwrap_err();
         assert!(matches!(refused, ImportError::Differs { seq, .. } if seq == changed as u64), "{refused}");
-        assert_eq!(said(&journal.records()), said(&other), "nothing was changed");
+        assert_eq!(contents(&journal.records()), contents(&other), "nothing was changed");
     }
     let mut other = theirs.clone();
     other[4].event = Event::TimerFired { command: CommandId(77) };
@@ -120,7 +120,7 @@ fn an_import_that_was_cut_off_is_completed_by_the_next() {
         let held = usize::try_from(appends).unwrap() * 1_000;
         assert_eq!(journal.records().len(), held);
         assert_eq!(import_run(&mut journal.reopen(), theirs.clone()).unwrap(), 2_500 - held);
-        assert_eq!(said(&journal.records()), said(&theirs));
+        assert_eq!(contents(&journal.records()), contents(&theirs));
     }
 }
 

@@ -6,7 +6,7 @@ use windlass_engine::archive::{ReadError, Redactor};
 use crate::archive::support::{exported, journal, key, ordinary, public, read_back, run, sign, try_export};
 
 /// The error of an export that must not be good.
-fn refused(bytes: &[u8], what: &str) -> ReadError {
+fn expect_error(bytes: &[u8], what: &str) -> ReadError {
     match read_back(bytes) {
         Ok((archive, _)) => panic!("{what} was not noticed: {archive:?}\n{}", String::from_utf8_lossy(bytes)),
         Err(error) => error,
@@ -14,7 +14,7 @@ fn refused(bytes: &[u8], what: &str) -> ReadError {
 }
 
 fn check(lines: &[&str], what: &str, expect: &str) {
-    let error = refused((lines.join("\n") + "\n").as_bytes(), what).to_string();
+    let error = expect_error((lines.join("\n") + "\n").as_bytes(), what).to_string();
     assert!(error.starts_with(expect), "{what}: {error}");
 }
 
@@ -45,14 +45,14 @@ fn every_changed_byte_is_noticed_in_its_line() {
             for flip in [0x01, 0x20] {
                 let mut bytes = text.clone().into_bytes();
                 bytes[at] ^= flip;
-                let error = refused(&bytes, &format!("byte {at} ^ {flip}"));
-                let said = error.to_string();
+                let error = expect_error(&bytes, &format!("byte {at} ^ {flip}"));
+                let output = error.to_string();
                 let named = match line {
-                    0 => !said.starts_with("event") && !said.starts_with("the trailer"),
-                    8 => said.starts_with("the trailer") || said.starts_with("event"),
-                    seq => said.contains(&format!("event {seq}")),
+                    0 => !output.starts_with("event") && !output.starts_with("the trailer"),
+                    8 => output.starts_with("the trailer") || output.starts_with("event"),
+                    seq => output.contains(&format!("event {seq}")),
                 };
-                assert!(named, "byte {at}, in line {line}: {said}");
+                assert!(named, "byte {at}, in line {line}: {output}");
             }
             line += usize::from(text.as_bytes()[at] == b'\n');
         }
@@ -64,10 +64,10 @@ fn every_changed_byte_is_noticed_in_its_line() {
 fn a_file_that_is_cut_off_anywhere_is_noticed() {
     for text in both() {
         for length in 0..text.len() {
-            refused(&text.as_bytes()[..length], &format!("the cut at byte {length}"));
+            expect_error(&text.as_bytes()[..length], &format!("the cut at byte {length}"));
         }
         let end = text.trim_end().rfind('\n').unwrap() + 1;
-        let error = |length: usize| refused(&text.as_bytes()[..length], "the trailer cut").to_string();
+        let error = |length: usize| expect_error(&text.as_bytes()[..length], "the trailer cut").to_string();
         assert_eq!(error(end), "the trailer is missing: the file is cut off after event 7");
         assert_eq!(error(end + 20), "the trailer is cut off");
         assert_eq!(error(text.len() - 1), "the trailer is cut off");
@@ -99,7 +99,7 @@ fn every_line_that_is_dropped_doubled_moved_or_added_is_named() {
             for to in at + 1..lines.len() {
                 let mut swapped = lines.clone();
                 swapped.swap(at, to);
-                refused((swapped.join("\n") + "\n").as_bytes(), &format!("lines {at} and {to} swapped"));
+                expect_error((swapped.join("\n") + "\n").as_bytes(), &format!("lines {at} and {to} swapped"));
             }
         }
         check(&[lines.as_slice(), &[lines[7]]].concat(), "an event behind the trailer", "the trailer is not the last line");
@@ -169,16 +169,16 @@ fn who_does_not_have_the_key_can_not_link_a_change_in() {
     // The record's own hash gives it away, even to somebody who has the key.
     let changed = change(&text, 2, "the \\\"worker\\\"", "the \\\"master\\\"");
     for seed in [1, 2] {
-        let error = refused(relinked(&changed, seed).as_bytes(), "changed content").to_string();
+        let error = expect_error(relinked(&changed, seed).as_bytes(), "changed content").to_string();
         assert!(error.starts_with("event 2 was changed: its hash does not match"), "{error}");
     }
     // A redacted event has no content to be held against its hash; without the key it is no use.
     let changed = change(&redacted, 2, "REDACTED-1", "REDACTED-7");
     assert!(read_back(relinked(&changed, 1).as_bytes()).is_ok());
-    let error = refused(relinked(&changed, 2).as_bytes(), "another key").to_string();
+    let error = expect_error(relinked(&changed, 2).as_bytes(), "another key").to_string();
     assert!(error.starts_with(&unsigned), "{error}");
     let claimed = change(&text, 2, ",\"global\":", ",\"redacted\":[\"x\"],\"global\":");
-    let error = refused(relinked(&claimed, 2).as_bytes(), "a redaction that is none").to_string();
+    let error = expect_error(relinked(&claimed, 2).as_bytes(), "a redaction that is none").to_string();
     assert!(error.starts_with(&unsigned), "{error}");
     // With a key of their own they are somebody else.
     let mut theirs = bodies(&text);
@@ -195,11 +195,11 @@ fn a_record_that_follows_on_another_has_its_hash() {
     let (right, wrong) = (hash(&redacted, 1), hash(&text, 5));
     let mut changed = bodies(&redacted);
     changed[1] = changed[1].replace(right.as_str().unwrap(), wrong.as_str().unwrap());
-    let error = refused(relinked(&changed, 1).as_bytes(), "another hash").to_string();
+    let error = expect_error(relinked(&changed, 1).as_bytes(), "another hash").to_string();
     assert!(error.starts_with("event 2 does not follow the previous event"), "{error}");
     let mut behind = bodies(&redacted);
     behind[2] = behind[2].replace("\"global\":2,", "\"global\":1,");
-    let error = refused(relinked(&behind, 1).as_bytes(), "another place").to_string();
+    let error = expect_error(relinked(&behind, 1).as_bytes(), "another place").to_string();
     assert!(error.starts_with("event 2 is out of order: it was record 1, after record 1"), "{error}");
 }
 
@@ -215,7 +215,7 @@ fn the_format_without_links_is_read_and_proves_nothing() {
     let (archive, records) = read_back(old(&lines[1..8]).as_bytes()).unwrap();
     assert_eq!(records.into_iter().map(|record| record.event).collect::<Vec<_>>(), ordinary());
     assert_eq!((archive.format, archive.signer, archive.ended), (1, None, true));
-    let error = refused(old(&lines[2..8]).as_bytes(), "the first event gone").to_string();
+    let error = expect_error(old(&lines[2..8]).as_bytes(), "the first event gone").to_string();
     assert_eq!(error, "event 1 is missing: found event 2 instead");
     // Passing a linked export off as an old one makes it prove nothing.
     let downgraded = text.replacen("\"format\":2", "\"format\":1", 1);
@@ -227,7 +227,7 @@ fn the_format_without_links_is_read_and_proves_nothing() {
 #[test]
 fn what_no_export_can_be_is_refused_without_being_kept() {
     let check = |bytes: &[u8], expect: &str| {
-        let error = refused(bytes, expect).to_string();
+        let error = expect_error(bytes, expect).to_string();
         assert!(error.starts_with(expect), "{error}");
     };
     check(b"", "not an exported history: it is empty");
@@ -253,7 +253,7 @@ fn an_event_that_only_a_newer_build_knows_is_named() {
     let text = exported(journal(ordinary()).path());
     let mut unknown = bodies(&text);
     unknown[6] = unknown[6].replace("NoteAdded", "NoteSung").replace(",\"global\"", ",\"redacted\":[\"x\"],\"global\"");
-    let error = refused(relinked(&unknown, 1).as_bytes(), "an unknown event").to_string();
+    let error = expect_error(relinked(&unknown, 1).as_bytes(), "an unknown event").to_string();
     assert_eq!(error, "event 6 is an event \"NoteSung\", which this windlass does not know; a newer version wrote it");
     let mut more = bodies(&text);
     more[6] = more[6].replace("\"text\":", "\"tune\":1,\"text\":").replace(",\"global\"", ",\"redacted\":[\"x\"],\"global\"");

@@ -25,7 +25,7 @@ fn append(journal: &mut dyn Journal, number: u8, events: &[Event]) -> Result<(),
 }
 
 /// Every kind of event that has values or free text, with a secret in each.
-fn telling() -> Vec<Event> {
+fn events_with_secrets() -> Vec<Event> {
     let secret = "card 4242 \"é\"\n";
     let mut all = json!({"class": windlass_engine::Effect::Once, "verdict": "cannot_tell", "due_at": Timestamp::from_micros(1)});
     for (names, value) in [
@@ -52,10 +52,10 @@ fn no_value_or_text_reaches_the_disk_and_all_come_back() {
     let dir = tempfile::tempdir().unwrap();
     let mut journal = coded(open(dir.path()), 1);
     let note = OperationalNote { run: run(1), at: Timestamp::from_micros(1), command: None, text: "card 4242".to_owned() };
-    append(&mut journal, 1, &telling()).unwrap();
+    append(&mut journal, 1, &events_with_secrets()).unwrap();
     journal.note(note.clone());
-    assert_eq!((events(&mut journal, 1), journal.notes(run(1))), (telling(), vec![note]));
-    let sizes: Vec<usize> = telling().iter().map(|event| journal.stored_bytes(event)).collect();
+    assert_eq!((events(&mut journal, 1), journal.notes(run(1))), (events_with_secrets(), vec![note]));
+    let sizes: Vec<usize> = events_with_secrets().iter().map(|event| journal.stored_bytes(event)).collect();
     drop(journal);
     for file in files(dir.path()) {
         assert!(!String::from_utf8_lossy(&std::fs::read(&file).unwrap()).contains("card 4242"), "{}", file.display());
@@ -68,7 +68,7 @@ fn no_value_or_text_reaches_the_disk_and_all_come_back() {
 fn data_that_looks_like_an_envelope_comes_back_as_it_was() {
     let mut plain = MemoryJournal::new();
     let mut journal = coded(plain.clone(), 1);
-    append(&mut journal, 1, &telling()).unwrap();
+    append(&mut journal, 1, &events_with_secrets()).unwrap();
     let envelopes = events(&mut plain, 1);
     append(&mut journal, 2, &envelopes).unwrap();
     append(&mut plain, 3, &envelopes).unwrap();

@@ -10,15 +10,15 @@ use crate::journal_suite::support::{assert_history, ending, event, fill, history
 /// A way to open the same journal again and again.
 type Open<'a> = &'a mut dyn FnMut() -> Box<dyn Journal>;
 
-fn conforms(open: Open<'_>) {
-    keeps_order(open);
-    refuses_conflicts_and_gaps(open);
-    breaks_off(open);
-    knows_the_runs(open);
-    bounds_its_notes(open);
+fn assert_conforms(open: Open<'_>) {
+    assert_keeps_order(open);
+    assert_refuses_conflicts_and_gaps(open);
+    assert_replay_can_stop(open);
+    assert_lists_runs(open);
+    assert_bounds_notes(open);
 }
 
-fn keeps_order(open: Open<'_>) {
+fn assert_keeps_order(open: Open<'_>) {
     let mut journal = open();
     assert_eq!((journal.incarnation(), journal.runs().unwrap()), (1, Vec::new()));
     journal.append(&[]).unwrap();
@@ -36,7 +36,7 @@ fn keeps_order(open: Open<'_>) {
     assert_eq!(globals, (1..=40).map(|n| n * 2).collect::<Vec<_>>());
 }
 
-fn refuses_conflicts_and_gaps(open: Open<'_>) {
+fn assert_refuses_conflicts_and_gaps(open: Open<'_>) {
     let mut journal = open();
     let mut check = |seqs: &[u64], wanted: u64, free: u64| {
         let events: Vec<_> = seqs.iter().map(|seq| event(run(3), *seq)).collect();
@@ -55,7 +55,7 @@ fn refuses_conflicts_and_gaps(open: Open<'_>) {
     assert_history(journal.as_mut(), run(3), 2);
 }
 
-fn breaks_off(open: Open<'_>) {
+fn assert_replay_can_stop(open: Open<'_>) {
     let mut journal = open();
     let mut seen = 0;
     let mut each = |record: windlass_engine::Record| {
@@ -66,7 +66,7 @@ fn breaks_off(open: Open<'_>) {
     assert_eq!(seen, 7);
 }
 
-fn knows_the_runs(open: Open<'_>) {
+fn assert_lists_runs(open: Open<'_>) {
     let mut journal = open();
     journal.append(&[event(run(0), 1), ending(run(2), 41)]).unwrap();
     let expect = [(1, 41, false), (2, 41, true), (3, 2, false), (0, 1, false)].map(|(n, last_seq, ended)| RunHead {
@@ -79,7 +79,7 @@ fn knows_the_runs(open: Open<'_>) {
     assert_eq!(open().runs().unwrap(), expect);
 }
 
-fn bounds_its_notes(open: Open<'_>) {
+fn assert_bounds_notes(open: Open<'_>) {
     let note = |n: i64| OperationalNote { run: run(1), at: Timestamp::from_micros(n), command: None, text: format!("note {n}") };
     let mut journal = open();
     for n in 0..1_500 {
@@ -100,7 +100,7 @@ fn bounds_its_notes(open: Open<'_>) {
 #[test]
 fn the_memory_journal_conforms() {
     let mut journal = None;
-    conforms(&mut || {
+    assert_conforms(&mut || {
         let next = journal.as_ref().map_or_else(MemoryJournal::new, MemoryJournal::reopen);
         journal = Some(next.clone());
         Box::new(next)
@@ -110,13 +110,13 @@ fn the_memory_journal_conforms() {
 #[test]
 fn the_disk_journal_conforms() {
     let dir = tempfile::tempdir().unwrap();
-    conforms(&mut || Box::new(open(dir.path())));
+    assert_conforms(&mut || Box::new(open(dir.path())));
 }
 
 #[test]
 fn the_disk_journal_conforms_when_it_replays_from_the_store_and_has_many_segments() {
     let dir = tempfile::tempdir().unwrap();
-    conforms(&mut || Box::new(open_on_store(dir.path())));
+    assert_conforms(&mut || Box::new(open_on_store(dir.path())));
 }
 
 #[test]

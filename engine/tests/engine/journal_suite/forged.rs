@@ -41,9 +41,9 @@ fn segments_that_are_missing_doubled_or_swapped_are_found() {
     let last = layout.len();
     assert!(last >= 4, "{last}");
     let first_of = |segment: usize| layout[segment - 1].1[0].1;
-    let check = |what: &str, first_bad: u64, expect: &str, spoil: &dyn Fn(&Path)| {
+    let check = |what: &str, first_bad: u64, expect: &str, corrupt: &dyn Fn(&Path)| {
         copy(origin.path(), dir.path());
-        spoil(dir.path());
+        corrupt(dir.path());
         let report = verify(dir.path()).unwrap();
         assert_eq!(place(report.damage.as_ref()), expect, "{what}");
         assert_eq!((report.records, readable(dir.path()) as u64), (first_bad - 1, first_bad - 1), "{what}");
@@ -209,11 +209,11 @@ fn a_forged_end_is_told_by_the_store_and_by_the_head() {
         assert_eq!(report.damage, None, "{what}: nothing in the log tells");
         assert_ne!(report.head, sound.head, "{what}");
         let journal = open_on_store(dir.path());
-        let told = journal
+        let reported = journal
             .recovery()
             .iter()
             .any(|note| matches!(note, RecoveryNote::StoreRebuilt { reason, .. } if reason.contains(expect)));
-        assert!(told, "{what}: {:?}", journal.recovery());
+        assert!(reported, "{what}: {:?}", journal.recovery());
     };
     check("the last record taken away", "ahead of the log", &|records| drop(records.pop()));
     check("the last record replaced", "belongs to another log", &|records| {

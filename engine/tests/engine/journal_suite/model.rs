@@ -10,7 +10,7 @@ use windlass_engine::{NewEvent, Record};
 use crate::journal_suite::support::{ending, event, history, run, try_open};
 
 #[derive(Clone, Debug)]
-enum Act {
+enum Operation {
     /// The runs that get an event each, all in one commit.
     Append(Vec<u8>),
     /// An event in a place that is not free.
@@ -21,13 +21,13 @@ enum Act {
     LoseStore,
 }
 
-fn acts() -> impl Strategy<Value = Vec<Act>> {
+fn acts() -> impl Strategy<Value = Vec<Operation>> {
     let act = prop_oneof![
-        8 => prop::collection::vec(0_u8..4, 1..5).prop_map(Act::Append),
-        1 => (0_u8..4).prop_map(Act::Conflict),
-        1 => Just(Act::Reopen),
-        1 => (1_u8..80).prop_map(Act::Tear),
-        1 => Just(Act::LoseStore),
+        8 => prop::collection::vec(0_u8..4, 1..5).prop_map(Operation::Append),
+        1 => (0_u8..4).prop_map(Operation::Conflict),
+        1 => Just(Operation::Reopen),
+        1 => (1_u8..80).prop_map(Operation::Tear),
+        1 => Just(Operation::LoseStore),
     ];
     prop::collection::vec(act, 1..25)
 }
@@ -94,19 +94,19 @@ proptest! {
         let mut journal = model.open(dir.path());
         for act in acts {
             match act {
-                Act::Append(runs) => model.append(&mut journal, &runs),
-                Act::Conflict(of) => {
+                Operation::Append(runs) => model.append(&mut journal, &runs),
+                Operation::Conflict(of) => {
                     let refused = journal.append(&[event(run(of), model.next(of) + 1)]);
                     assert!(matches!(refused, Err(JournalError::Conflict { .. })));
                 }
-                Act::Reopen | Act::Tear(_) | Act::LoseStore => {
+                Operation::Reopen | Operation::Tear(_) | Operation::LoseStore => {
                     drop(journal);
-                    if let Act::Tear(bytes) = act {
+                    if let Operation::Tear(bytes) = act {
                         model.tear(dir.path(), bytes);
                     }
                     // Where nothing was appended or asked for, there is none.
                     let store = dir.path().join("store");
-                    if matches!(act, Act::LoseStore) && store.exists() {
+                    if matches!(act, Operation::LoseStore) && store.exists() {
                         fs::remove_dir_all(store).unwrap();
                     }
                     journal = model.open(dir.path());

@@ -123,7 +123,7 @@ fn a_sound_journal_is_not_touched_and_a_held_one_is_left_to_its_worker() {
 }
 
 /// One line for each run of a loss: what it keeps, what is known to be lost.
-fn told(loss: &Loss) -> String {
+fn describe_loss(loss: &Loss) -> String {
     let run = |lost: &RunLoss| {
         let end = if lost.ended { " ended" } else { "" };
         format!("{}: {}..{}{end}", lost.run.as_bytes()[0], lost.last_good, lost.last_seen)
@@ -147,15 +147,15 @@ fn runs_that_can_not_have_lost_anything_go_on_and_all_others_wait() {
     Box::new(journal).close().unwrap();
     let records = segments(origin.path()).remove(0).1;
     let begins = |record: usize| records[record].0;
-    let check = |what: &str, expect: &str, paused: &[u8], spoil: &dyn Fn(&mut Vec<u8>)| {
+    let check = |what: &str, expect: &str, paused: &[u8], corrupt: &dyn Fn(&mut Vec<u8>)| {
         let dir = tempfile::tempdir().unwrap();
         copy(origin.path(), dir.path());
         let file = dir.path().join("log/00000001.seg");
         let mut bytes = fs::read(&file).unwrap();
-        spoil(&mut bytes);
+        corrupt(&mut bytes);
         fs::write(&file, bytes).unwrap();
         let (loss, repaired) = repair(dir.path());
-        assert_eq!(told(&loss), expect, "{what}");
+        assert_eq!(describe_loss(&loss), expect, "{what}");
         assert_eq!(verify(dir.path()).unwrap().damage, None, "{what}");
         assert_eq!(repaired.paused, paused.iter().map(|number| run(*number)).collect::<Vec<_>>(), "{what}");
         let mut journal = open(dir.path());

@@ -19,9 +19,9 @@ fn rebuilt(journal: &dyn Journal) -> Option<String> {
 }
 
 /// Opens a journal whose store was spoiled; whatever is said, the history is whole, now and after another start.
-pub(crate) fn survives(dir: &Path, what: &str) -> Option<String> {
+pub(crate) fn assert_history_survives(dir: &Path, what: &str) -> Option<String> {
     let mut journal = open_on_store(dir);
-    let said = rebuilt(&journal);
+    let output = rebuilt(&journal);
     for number in [1, 2] {
         assert_history(&mut journal, run(number), EVENTS);
     }
@@ -31,7 +31,7 @@ pub(crate) fn survives(dir: &Path, what: &str) -> Option<String> {
     let mut journal = open_on_store(dir);
     assert_eq!(rebuilt(&journal), None, "{what}: the store is good again");
     assert_history(&mut journal, run(1), EVENTS + 1);
-    said
+    output
 }
 
 /// A closed journal with a store.
@@ -44,7 +44,7 @@ pub(crate) fn origin() -> tempfile::TempDir {
 }
 
 /// A journal that shares its first records' places with [`origin`], and nothing else.
-fn anothers() -> tempfile::TempDir {
+fn foreign_journal() -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     let mut journal = open(dir.path());
     fill(&mut journal, EVENTS / 2);
@@ -56,13 +56,13 @@ fn anothers() -> tempfile::TempDir {
 fn a_deleted_store_is_made_anew() {
     let dir = origin();
     fs::remove_dir_all(dir.path().join("store")).unwrap();
-    assert_eq!(survives(dir.path(), "deleted").as_deref(), Some("it was missing"));
+    assert_eq!(assert_history_survives(dir.path(), "deleted").as_deref(), Some("it was missing"));
 }
 
 // Seen to fail with the store opened at once.
 #[test]
 fn the_store_is_left_alone_until_it_is_needed() {
-    let dir = anothers();
+    let dir = foreign_journal();
     let store = dir.path().join("store");
     fs::remove_dir_all(&store).unwrap();
     let mut journal = open(dir.path());
@@ -90,7 +90,7 @@ fn a_store_is_made_only_for_a_run_that_is_thin_in_the_log() {
 #[test]
 fn a_store_that_was_put_off_is_not_missed_and_once_made_is_kept_up() {
     for torn in [false, true] {
-        let dir = anothers();
+        let dir = foreign_journal();
         let mark = dir.path().join("store/mark");
         assert_eq!(files(&dir.path().join("store")), [mark.as_path()]);
         if torn {
@@ -105,7 +105,7 @@ fn a_store_that_was_put_off_is_not_missed_and_once_made_is_kept_up() {
 
 #[test]
 fn a_mark_that_contradicts_the_log_is_not_written_over() {
-    let (mine, other) = (anothers(), tempfile::tempdir().unwrap());
+    let (mine, other) = (foreign_journal(), tempfile::tempdir().unwrap());
     open(other.path()).append(&[event(run(9), 1)]).unwrap();
     copy(&other.path().join("store"), &mine.path().join("store"));
     let mut journal = open(mine.path());
@@ -116,11 +116,11 @@ fn a_mark_that_contradicts_the_log_is_not_written_over() {
 #[test]
 fn a_store_with_any_file_missing_cut_or_flipped_harms_nothing() {
     let (origin, dir) = (origin(), tempfile::tempdir().unwrap());
-    let mut told = 0;
-    let mut check = |what: &str, spoil: &dyn Fn(&Path)| {
+    let mut reported = 0;
+    let mut check = |what: &str, corrupt: &dyn Fn(&Path)| {
         copy(origin.path(), dir.path());
-        spoil(dir.path());
-        told += u32::from(survives(dir.path(), what).is_some());
+        corrupt(dir.path());
+        reported += u32::from(assert_history_survives(dir.path(), what).is_some());
     };
     for file in files(&origin.path().join("store")) {
         let name = file.strip_prefix(origin.path()).unwrap().to_owned();
@@ -136,15 +136,15 @@ fn a_store_with_any_file_missing_cut_or_flipped_harms_nothing() {
             check("flipped", &|dir| crate::journal_suite::support::flip(&dir.join(&name), at));
         }
     }
-    assert!(told > 10, "only {told} times was damage found");
+    assert!(reported > 10, "only {reported} times was damage found");
 }
 
 #[test]
 fn a_store_of_another_journal_is_not_believed() {
-    let (mine, other) = (origin(), anothers());
+    let (mine, other) = (origin(), foreign_journal());
     open(other.path()).recovery();
     copy(&other.path().join("store"), &mine.path().join("store"));
-    assert_eq!(survives(mine.path(), "another's").as_deref(), Some("it belongs to another log"));
+    assert_eq!(assert_history_survives(mine.path(), "another's").as_deref(), Some("it belongs to another log"));
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn a_store_that_is_behind_is_caught_up() {
 
 #[test]
 fn two_damaged_stores_are_kept_and_no_more() {
-    let (dir, other) = (origin(), anothers());
+    let (dir, other) = (origin(), foreign_journal());
     for _ in 0..4 {
         copy(&other.path().join("store"), &dir.path().join("store"));
         let journal = open(dir.path());

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use windlass_engine::journal::{Journal, JournalOptions, RecoveryNote, ReplaySource};
 
-use crate::journal_suite::store::{EVENTS, origin, survives};
+use crate::journal_suite::store::{EVENTS, assert_history_survives, origin};
 use crate::journal_suite::support::{assert_history, copy, files, flip, run, small_segments, try_open};
 use crate::support::seeds::seeds;
 
@@ -15,9 +15,9 @@ use crate::support::seeds::seeds;
 const CASES: u64 = 40;
 
 /// Splitmix64: the same numbers for the same seed.
-struct Dice(u64);
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn below(&mut self, limit: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut mixed = self.0;
@@ -28,17 +28,17 @@ impl Dice {
 }
 
 /// Does something bad to a file; answers what.
-fn spoil(file: &Path, dice: &mut Dice) -> String {
+fn corrupt(file: &Path, rng: &mut Rng) -> String {
     let mut bytes = fs::read(file).unwrap();
     // sled pads its file to a segment; most of it is never read.
     let written = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-    let what = match dice.below(7) {
+    let what = match rng.below(7) {
         0 => {
             fs::remove_file(file).unwrap();
             return "removed".to_owned();
         }
         1 => {
-            bytes.truncate(dice.below(bytes.len()));
+            bytes.truncate(rng.below(bytes.len()));
             format!("cut to {}", bytes.len())
         }
         2 => {
@@ -46,19 +46,19 @@ fn spoil(file: &Path, dice: &mut Dice) -> String {
             "emptied".to_owned()
         }
         3 => {
-            bytes.fill_with(|| u8::try_from(dice.below(256)).unwrap());
+            bytes.fill_with(|| u8::try_from(rng.below(256)).unwrap());
             "filled with garbage".to_owned()
         }
         4 => {
-            let from = dice.below(written);
-            let to = (from + 1 + dice.below(4096)).min(bytes.len());
+            let from = rng.below(written);
+            let to = (from + 1 + rng.below(4096)).min(bytes.len());
             bytes[from.min(to)..to].fill(0);
             format!("zeros from {from} to {to}")
         }
         _ => {
-            let places: Vec<usize> = (0..=dice.below(4)).map(|_| dice.below(written)).collect();
+            let places: Vec<usize> = (0..=rng.below(4)).map(|_| rng.below(written)).collect();
             for at in places.iter().filter(|at| **at < written) {
-                bytes[*at] ^= u8::try_from(1 + dice.below(255)).unwrap();
+                bytes[*at] ^= u8::try_from(1 + rng.below(255)).unwrap();
             }
             format!("changed at {places:?}")
         }
@@ -72,21 +72,21 @@ fn spoil(file: &Path, dice: &mut Dice) -> String {
 fn whatever_is_done_to_its_files_the_history_is_the_same() {
     let (origin, dir) = (origin(), tempfile::tempdir().unwrap());
     let names: Vec<PathBuf> = files(&origin.path().join("store"));
-    let mut told = 0;
+    let mut reported = 0;
     for seed in seeds(CASES) {
-        let dice = &mut Dice(seed);
+        let rng = &mut Rng(seed);
         copy(origin.path(), dir.path());
         let mut done = format!("seed {seed}");
-        for _ in 0..=dice.below(2) {
-            let name = names[dice.below(names.len())].strip_prefix(origin.path()).unwrap();
+        for _ in 0..=rng.below(2) {
+            let name = names[rng.below(names.len())].strip_prefix(origin.path()).unwrap();
             let file = dir.path().join(name);
             if file.exists() {
-                done = format!("{done}, {} {}", name.display(), spoil(&file, dice));
+                done = format!("{done}, {} {}", name.display(), corrupt(&file, rng));
             }
         }
-        told += usize::from(survives(dir.path(), &done).is_some());
+        reported += usize::from(assert_history_survives(dir.path(), &done).is_some());
     }
-    assert!(told > 0, "nothing was ever noticed");
+    assert!(reported > 0, "nothing was ever noticed");
 }
 
 /// Without a snapshot sled reads its log from the beginning, and opens empty on some of what it finds there.
@@ -104,12 +104,12 @@ fn a_changed_log_without_a_snapshot_is_survived() {
             }
         }
         flip(&dir.path().join("store/db"), at);
-        survives(dir.path(), &format!("no snapshot, byte {at} of db flipped"));
+        assert_history_survives(dir.path(), &format!("no snapshot, byte {at} of db flipped"));
     }
 }
 
-fn notes_of(dir: &Path, patience: Duration) -> Vec<RecoveryNote> {
-    let options = JournalOptions { replay_from: ReplaySource::Store, store_patience: patience, ..small_segments() };
+fn notes_of(dir: &Path, timeout: Duration) -> Vec<RecoveryNote> {
+    let options = JournalOptions { replay_from: ReplaySource::Store, store_patience: timeout, ..small_segments() };
     let mut journal = try_open(dir, options).unwrap();
     let notes = journal.recovery().to_vec();
     for number in [1, 2] {
@@ -123,13 +123,13 @@ fn notes_of(dir: &Path, patience: Duration) -> Vec<RecoveryNote> {
 #[test]
 fn things_that_are_no_store_are_moved_out_of_the_way() {
     let origin = origin();
-    let check = |what: &str, expect: &str, spoil: &dyn Fn(&Path)| {
+    let check = |what: &str, expect: &str, corrupt: &dyn Fn(&Path)| {
         let dir = tempfile::tempdir().unwrap();
         copy(origin.path(), dir.path());
         // Twice moved aside already, each time a file: neither stands in the way.
         fs::write(dir.path().join("store.damaged-1"), "").unwrap();
         fs::write(dir.path().join("store.damaged-2"), "").unwrap();
-        spoil(&dir.path().join("store"));
+        corrupt(&dir.path().join("store"));
         let notes = notes_of(dir.path(), Duration::from_millis(500));
         let [RecoveryNote::StoreRebuilt { reason, moved_to: Some(moved_to), .. }] = notes.as_slice() else {
             panic!("{what}: {notes:?}");

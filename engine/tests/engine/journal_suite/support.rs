@@ -11,9 +11,9 @@ use windlass_engine::journal::{DiskJournal, Journal, JournalError, JournalOption
 use windlass_engine::{Clock, CommandId, Event, Json, NewEvent, Record, RunId, Timestamp};
 
 /// A clock that stands still.
-pub(crate) struct Still;
+pub(crate) struct FrozenClock;
 
-impl Clock for Still {
+impl Clock for FrozenClock {
     fn now(&self) -> Timestamp {
         Timestamp::from_micros(1_700_000_000_000_000)
     }
@@ -55,7 +55,7 @@ pub(crate) fn small_segments() -> JournalOptions {
 }
 
 pub(crate) fn try_open(dir: &Path, options: JournalOptions) -> Result<DiskJournal, JournalError> {
-    let clock: Arc<dyn Clock> = Arc::new(Still);
+    let clock: Arc<dyn Clock> = Arc::new(FrozenClock);
     DiskJournal::open(dir, &clock, options)
 }
 

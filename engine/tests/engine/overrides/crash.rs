@@ -21,25 +21,25 @@ async fn a_crash_at_any_append_after_an_override_leads_to_the_same_end() {
 
 /// How a parked run ends after an override, and how often what must not happen twice took place; `None` if the crash point was never reached.
 async fn ended(what: &Action, crash_at: Option<u64>) -> Option<(String, usize)> {
-    let (bench, run) = in_doubt(Mode::HangBefore).await;
-    bench.override_as(run, what.clone()).unwrap();
+    let (harness, run) = in_doubt(Mode::HangBefore).await;
+    harness.override_as(run, what.clone()).unwrap();
     // Not every override lets a parked run go on.
-    let _ = bench.override_as(run, Action::Unpark);
+    let _ = harness.override_as(run, Action::Unpark);
     if let Some(append) = crash_at
-        && !bench.resume_and_crash(append).await
+        && !harness.resume_and_crash(append).await
     {
         return None;
     }
-    bench.resume().await;
+    harness.resume().await;
     // Every beginning of the history leads somewhere, and to the same open ends as the worker saw.
-    let records = bench.records(run);
+    let records = harness.records(run);
     for end in 1..=records.len() {
-        let step = replay(records[..end].to_vec(), bench.registry()).unwrap();
+        let step = replay(records[..end].to_vec(), harness.registry()).unwrap();
         let folded = OpenRun::fold(&records[..end]).unwrap();
         assert_eq!(step.state.open.keys().collect::<Vec<_>>(), folded.open.keys().collect::<Vec<_>>());
         assert_eq!(step.state.is_suspended(), folded.is_suspended());
     }
-    Some((bench.state(run), bench.touched().iter().filter(|name| *name == "kick").count()))
+    Some((harness.state(run), harness.touched().iter().filter(|name| *name == "kick").count()))
 }
 
 #[test]

@@ -12,7 +12,7 @@ use windlass_engine::{
     CommandId, Either, Event, Gate, Json, OpenRun, RetryPolicy, RunId, WorkerHandle, WorkflowContext, WorkflowResult, replay,
 };
 
-use crate::support::{Bench, DeclareTouch, Mode, OnceTouch, Touch, Wait, signed, touch};
+use crate::support::{DeclareTouch, Mode, OnceTouch, Touch, Wait, WorkerHarness, signed, touch};
 
 async fn impatient(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
     let few = RetryPolicy { attempts: 2, ..RetryPolicy::default() };
@@ -68,8 +68,8 @@ async fn gated(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
     }
 }
 
-fn bench() -> Bench {
-    Bench::new(|registry| {
+fn harness() -> WorkerHarness {
+    WorkerHarness::new(|registry| {
         registry
             .workflow("impatient", 1, impatient)
             .workflow("distant", 1, distant)
@@ -109,18 +109,18 @@ async fn seconds(n: u64) {
 }
 
 /// Tells a worker something, for a reason; why it was refused, if it was.
-async fn tell(handle: &WorkerHandle, run: RunId, what: Action) -> String {
+async fn send(handle: &WorkerHandle, run: RunId, what: Action) -> String {
     handle.send(signed(run, what)).await.unwrap().err().map(|refusal| refusal.to_string()).unwrap_or_default()
 }
 
 /// An attempt that began before a crash and of which nothing can be seen: parked.
-async fn in_doubt(mode: Mode) -> (Bench, RunId) {
-    let bench = bench();
-    bench.world.set_once(mode);
-    bench.world.darken(true);
-    let run = bench.start_and_kill("once").await;
-    bench.resume().await;
-    assert_eq!(bench.state(run), "parked: kick: in doubt: the world is dark");
-    bench.world.darken(false);
-    (bench, run)
+async fn in_doubt(mode: Mode) -> (WorkerHarness, RunId) {
+    let harness = harness();
+    harness.world.set_once(mode);
+    harness.world.set_unobservable(true);
+    let run = harness.start_and_kill("once").await;
+    harness.resume().await;
+    assert_eq!(harness.state(run), "parked: kick: in doubt: the world is dark");
+    harness.world.set_unobservable(false);
+    (harness, run)
 }

@@ -4,14 +4,14 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn a_retry_lets_a_parked_step_go_on() {
-    let bench = bench();
-    let run = bench.start("impatient").await;
-    assert_eq!(bench.state(run), "parked: wait 3600 s: timed out after 60 s (2 attempts)");
-    bench.world.make_quick();
-    bench.override_as(run, retry("wait")).unwrap();
-    bench.resume().await;
-    assert_eq!(bench.state(run), "completed 3");
-    insta::assert_snapshot!(bench.history(run), @"
+    let harness = harness();
+    let run = harness.start("impatient").await;
+    assert_eq!(harness.state(run), "parked: wait 3600 s: timed out after 60 s (2 attempts)");
+    harness.world.make_quick();
+    harness.override_as(run, retry("wait")).unwrap();
+    harness.resume().await;
+    assert_eq!(harness.state(run), "completed 3");
+    insta::assert_snapshot!(harness.history(run), @"
     RunStarted
     ActivityScheduled #0
     ActivityRetryScheduled #0
@@ -29,15 +29,15 @@ async fn a_retry_lets_a_parked_step_go_on() {
 #[tokio::test(start_paused = true)]
 async fn a_retry_of_what_is_in_doubt_looks_again_and_repeats_nothing_blindly() {
     let check = async |mode: Mode, expect: &str| {
-        let (bench, run) = in_doubt(mode).await;
-        bench.override_as(run, retry("0")).unwrap();
-        bench.resume().await;
+        let (harness, run) = in_doubt(mode).await;
+        harness.override_as(run, retry("0")).unwrap();
+        harness.resume().await;
         assert_eq!(
-            (bench.state(run).as_str(), bench.touched()),
+            (harness.state(run).as_str(), harness.touched()),
             (expect, vec!["kick".to_owned(), "after".to_owned()]),
             "{mode:?}"
         );
-        bench.history(run)
+        harness.history(run)
     };
     let happened = check(Mode::HangAfter, "completed 1").await;
     assert!(happened.contains("RetryRequested #0\nActivityCompleted #0"), "{happened}");
@@ -47,42 +47,42 @@ async fn a_retry_of_what_is_in_doubt_looks_again_and_repeats_nothing_blindly() {
 
 #[tokio::test(start_paused = true)]
 async fn a_worker_retries_at_once() {
-    let bench = bench();
-    bench.world.set_once(Mode::LoseRequest);
-    bench
+    let harness = harness();
+    harness.world.set_once(Mode::LoseRequest);
+    harness
         .with_worker("distant", async |handle, run| {
             seconds(10).await;
-            assert_eq!(tell(&handle, run, retry("#0")).await, "");
+            assert_eq!(send(&handle, run, retry("#0")).await, "");
             seconds(1).await;
-            assert_eq!(bench.state(run), "completed 2");
+            assert_eq!(harness.state(run), "completed 2");
         })
         .await;
-    assert!(bench.elapsed() < Duration::from_secs(60), "it waited {:?}", bench.elapsed());
+    assert!(harness.elapsed() < Duration::from_secs(60), "it waited {:?}", harness.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_wait_under_way_begins_anew_and_a_change_under_way_is_left_alone() {
-    let bench = bench();
-    bench
+    let harness = harness();
+    harness
         .with_worker("waiting", async |handle, run| {
             seconds(600).await;
-            bench.world.make_quick();
-            assert_eq!(tell(&handle, run, retry("wait")).await, "");
+            harness.world.make_quick();
+            assert_eq!(send(&handle, run, retry("wait")).await, "");
             seconds(1).await;
-            assert_eq!(bench.state(run), "completed 2");
+            assert_eq!(harness.state(run), "completed 2");
         })
         .await;
-    let bench = self::bench();
-    bench
+    let harness = self::harness();
+    harness
         .with_worker("slow-then-once", async |handle, run| {
             seconds(1).await;
             let under_way = format!("step #0 (declare-touch: slow) of run {run:#} is running and may change the cluster");
             for what in [retry("0"), skip("0"), mark_done("0", None), mark_done("0", Some("7"))] {
-                let refused = tell(&handle, run, what).await;
+                let refused = send(&handle, run, what).await;
                 assert!(refused.starts_with(&under_way), "{refused}");
             }
             seconds(5).await;
-            assert_eq!(bench.state(run), "completed 1");
+            assert_eq!(harness.state(run), "completed 1");
         })
         .await;
 }
@@ -91,12 +91,12 @@ async fn a_wait_under_way_begins_anew_and_a_change_under_way_is_left_alone() {
 async fn a_step_is_skipped_or_attested_with_a_result_that_its_type_can_hold() {
     // What was left behind, what a person says, the refusal or how the run goes on, and what was done to the world.
     let check = async |mode: Mode, what: Action, expect: &str, touched: &[&str]| {
-        let (bench, run) = in_doubt(mode).await;
-        let said = bench.override_as(run, what);
-        bench.resume().await;
-        let seen = said.map_or_else(|refusal| refusal.to_string(), |()| bench.state(run));
+        let (harness, run) = in_doubt(mode).await;
+        let output = harness.override_as(run, what);
+        harness.resume().await;
+        let seen = output.map_or_else(|refusal| refusal.to_string(), |()| harness.state(run));
         assert_eq!(
-            (seen.replace(&format!("{run:#}"), "RUN").as_str(), bench.touched()),
+            (seen.replace(&format!("{run:#}"), "RUN").as_str(), harness.touched()),
             (expect, touched.iter().map(ToString::to_string).collect())
         );
     };
@@ -110,9 +110,9 @@ async fn a_step_is_skipped_or_attested_with_a_result_that_its_type_can_hold() {
 
 #[tokio::test(start_paused = true)]
 async fn a_result_that_only_the_world_can_tell_must_be_given() {
-    let bench = bench();
-    let run = bench.start("impatient").await;
-    let refused = bench.override_as(run, skip("0")).unwrap_err().to_string();
+    let harness = harness();
+    let run = harness.start("impatient").await;
+    let refused = harness.override_as(run, skip("0")).unwrap_err().to_string();
     assert_eq!(
         refused,
         format!(
@@ -120,29 +120,29 @@ async fn a_result_that_only_the_world_can_tell_must_be_given() {
              type: map, expected u32)"
         )
     );
-    assert_eq!(bench.override_as(run, mark_done("0", None)).unwrap_err().to_string(), refused);
-    bench.override_as(run, mark_done("0", Some("41"))).unwrap();
-    bench.resume().await;
-    assert_eq!((bench.state(run).as_str(), bench.touched()), ("completed 41", vec!["after".to_owned()]));
+    assert_eq!(harness.override_as(run, mark_done("0", None)).unwrap_err().to_string(), refused);
+    harness.override_as(run, mark_done("0", Some("41"))).unwrap();
+    harness.resume().await;
+    assert_eq!((harness.state(run).as_str(), harness.touched()), ("completed 41", vec!["after".to_owned()]));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_skipped_timer_fires() {
-    let bench = bench();
-    let run = bench.start_and_kill("sleeper").await;
-    bench.override_as(run, skip("0")).unwrap();
-    bench.resume().await;
-    assert_eq!((bench.state(run).as_str(), bench.elapsed_days()), ("completed null", 0));
-    assert_eq!(bench.touched(), ["late"]);
+    let harness = harness();
+    let run = harness.start_and_kill("sleeper").await;
+    harness.override_as(run, skip("0")).unwrap();
+    harness.resume().await;
+    assert_eq!((harness.state(run).as_str(), harness.elapsed_days()), ("completed null", 0));
+    assert_eq!(harness.touched(), ["late"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_override_must_name_one_open_step_and_a_reason() {
-    let bench = bench();
-    let run = bench.start_and_kill("two-waits").await;
-    let timer = bench.start_and_kill("sleeper").await;
+    let harness = harness();
+    let run = harness.start_and_kill("two-waits").await;
+    let timer = harness.start_and_kill("sleeper").await;
     let check = |run: RunId, what: Action, expect: &str| {
-        let refused = bench.override_as(run, what).unwrap_err().to_string();
+        let refused = harness.override_as(run, what).unwrap_err().to_string();
         assert_eq!(refused.replace(&format!("{run:#}"), "RUN"), expect);
     };
     let open = "#0 (wait: wait 3600 s), #1 (wait: wait 60 s)";
@@ -157,26 +157,26 @@ async fn an_override_must_name_one_open_step_and_a_reason() {
     let due = "2027-02-14T08:00:10.000Z";
     check(timer, retry("0"), &format!("step #0 (wait until {due}) of run RUN is a timer and can't be retried"));
     check(timer, mark_done("0", None), &format!("step #0 (wait until {due}) of run RUN is a timer and can't be marked as done"));
-    let unsigned = bench.try_tell(run, Action::Pause).unwrap_err().to_string();
+    let unsigned = harness.try_send(run, Action::Pause).unwrap_err().to_string();
     assert_eq!(unsigned, "the reason is empty; it is recorded in the history");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_changed_timeout_holds_for_the_attempt_in_flight_and_after_a_restart() {
-    let longer = bench();
+    let longer = harness();
     longer
         .with_worker("impatient", async |handle, run| {
             seconds(10).await;
-            assert_eq!(tell(&handle, run, timeout(7200)).await, "");
+            assert_eq!(send(&handle, run, timeout(7200)).await, "");
             seconds(4000).await;
             assert_eq!(longer.state(run), "completed 1");
         })
         .await;
-    let shorter = bench();
+    let shorter = harness();
     shorter
         .with_worker("waiting", async |handle, run| {
             seconds(30).await;
-            assert_eq!(tell(&handle, run, timeout(20)).await, "");
+            assert_eq!(send(&handle, run, timeout(20)).await, "");
             seconds(1).await;
             let view = RunView::fold(&shorter.records(run)).unwrap();
             let step = view.step(CommandId(0)).unwrap();
@@ -184,7 +184,7 @@ async fn a_changed_timeout_holds_for_the_attempt_in_flight_and_after_a_restart()
             assert_eq!(step.timeout, Some(Duration::from_secs(20)));
         })
         .await;
-    let restarted = bench();
+    let restarted = harness();
     let run = restarted.start_and_kill("impatient").await;
     restarted.override_as(run, timeout(7200)).unwrap();
     restarted.resume().await;
@@ -195,25 +195,25 @@ async fn a_changed_timeout_holds_for_the_attempt_in_flight_and_after_a_restart()
 /// Both fail at first; one parks the run before the other's next attempt is due.
 #[tokio::test(start_paused = true)]
 async fn what_fell_due_while_the_run_was_parked_begins_when_the_cause_is_dealt_with() {
-    let bench = bench();
-    bench
+    let harness = harness();
+    harness
         .with_worker("pair", async |handle, run| {
             seconds(1000).await;
-            assert_eq!(bench.state(run), "parked: wait 3600 s: timed out after 60 s (2 attempts)");
-            bench.world.make_quick();
-            assert_eq!(tell(&handle, run, mark_done("0", Some("7"))).await, "");
+            assert_eq!(harness.state(run), "parked: wait 3600 s: timed out after 60 s (2 attempts)");
+            harness.world.make_quick();
+            assert_eq!(send(&handle, run, mark_done("0", Some("7"))).await, "");
             seconds(1).await;
-            assert_eq!(bench.state(run), "completed [7,4]");
+            assert_eq!(harness.state(run), "completed [7,4]");
         })
         .await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_retry_gives_a_step_all_of_its_attempts_again() {
-    let bench = bench();
-    let run = bench.start("impatient").await;
-    bench.override_as(run, retry("0")).unwrap();
-    bench.resume().await;
-    assert_eq!(bench.state(run), "parked: wait 3600 s: timed out after 60 s (2 attempts)");
-    assert_eq!(bench.history(run).matches("ActivityStarted").count(), 3, "{}", bench.history(run));
+    let harness = harness();
+    let run = harness.start("impatient").await;
+    harness.override_as(run, retry("0")).unwrap();
+    harness.resume().await;
+    assert_eq!(harness.state(run), "parked: wait 3600 s: timed out after 60 s (2 attempts)");
+    assert_eq!(harness.history(run).matches("ActivityStarted").count(), 3, "{}", harness.history(run));
 }

@@ -12,12 +12,12 @@ const NAP: Duration = Duration::from_secs(15);
 
 /// A clock on the wall: it follows tokio's, and it can be set. Clones are the same clock.
 #[derive(Clone)]
-pub(crate) struct Wall {
+pub(crate) struct WallClock {
     steady: TokioClock,
     ahead_micros: Arc<AtomicI64>,
 }
 
-impl Wall {
+impl WallClock {
     pub(crate) fn new() -> Self {
         let steady = TokioClock::starting_at(Timestamp::from_micros(1_800_000_000_000_000));
         Self { steady, ahead_micros: Arc::default() }
@@ -29,7 +29,7 @@ impl Wall {
     }
 }
 
-impl Clock for Wall {
+impl Clock for WallClock {
     fn now(&self) -> Timestamp {
         Timestamp::from_micros(self.steady.now().as_micros() + self.ahead_micros.load(Ordering::Relaxed))
     }

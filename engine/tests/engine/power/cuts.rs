@@ -2,9 +2,9 @@
 
 use windlass_engine::journal::JournalError;
 
-use crate::power::disk::{Disk, What};
-use crate::power::seeds::{Chance, each_seed};
-use crate::power::story::{Story, scratch};
+use crate::power::disk::{Disk, FaultKind};
+use crate::power::harness::{JournalHarness, scratch};
+use crate::power::seeds::{Rng, each_seed};
 
 /// One journal, opened and written to until it freezes, several times over; then it must be whole and usable.
 ///
@@ -14,19 +14,19 @@ use crate::power::story::{Story, scratch};
 #[test]
 fn what_was_acknowledged_survives_crash_after_crash() {
     each_seed(500, |seed| {
-        let (root, mut chance) = (scratch(), Chance::of(seed));
-        let disk = Disk::below(root.path(), chance.next());
-        let mut story = Story::new(&disk, root.path(), 1_000 + chance.next() % 6_000);
-        for _ in 0..2 + chance.below(4) {
-            let calls = if chance.once_in(2) { 16 } else { 40 };
-            disk.trouble(What::Freeze, chance.below(calls), true);
-            if let Ok(mut journal) = story.open() {
-                while story.send(&mut journal, &mut chance).is_ok() {}
+        let (root, mut rng) = (scratch(), Rng::of(seed));
+        let disk = Disk::below(root.path(), rng.next());
+        let mut harness = JournalHarness::new(&disk, root.path(), 1_000 + rng.next() % 6_000);
+        for _ in 0..2 + rng.below(4) {
+            let calls = if rng.once_in(2) { 16 } else { 40 };
+            disk.trouble(FaultKind::Freeze, rng.below(calls), true);
+            if let Ok(mut journal) = harness.open() {
+                while harness.append_commit(&mut journal, &mut rng).is_ok() {}
             }
             assert!(disk.is_off(), "it failed on a sound disk");
-            fall(&disk, &mut chance);
+            crash(&disk, &mut rng);
         }
-        goes_on(&mut story, &mut chance);
+        assert_accepts_commits(&mut harness, &mut rng);
     });
 }
 
@@ -38,13 +38,13 @@ fn every_call_is_a_place_for_a_power_cut() {
     each_seed(3, |seed| {
         let mut place = 0;
         loop {
-            let (root, mut chance) = (scratch(), Chance::of(seed));
+            let (root, mut rng) = (scratch(), Rng::of(seed));
             let disk = Disk::below(root.path(), seed + place as u64);
-            let mut story = Story::new(&disk, root.path(), 1_500);
-            disk.trouble(What::Freeze, place, true);
+            let mut harness = JournalHarness::new(&disk, root.path(), 1_500);
+            disk.trouble(FaultKind::Freeze, place, true);
             for _ in 0..3 {
-                if let Ok(mut journal) = story.open() {
-                    let _cut_short = (0..6).all(|_| story.send(&mut journal, &mut chance).is_ok());
+                if let Ok(mut journal) = harness.open() {
+                    let _cut_short = (0..6).all(|_| harness.append_commit(&mut journal, &mut rng).is_ok());
                 }
             }
             if !disk.is_off() {
@@ -53,7 +53,7 @@ fn every_call_is_a_place_for_a_power_cut() {
             }
             disk.cut_power();
             disk.heal();
-            goes_on(&mut story, &mut chance);
+            assert_accepts_commits(&mut harness, &mut rng);
             place += 1;
         }
     });
@@ -65,18 +65,18 @@ fn every_call_is_a_place_for_a_power_cut() {
 #[test]
 fn a_disk_that_lied_is_found_out() {
     each_seed(60, |seed| {
-        let (root, mut chance) = (scratch(), Chance::of(seed));
-        let disk = Disk::below(root.path(), chance.next());
-        let mut story = Story::new(&disk, root.path(), 1 << 20);
-        let mut journal = story.open().unwrap();
-        disk.trouble(What::SyncLies, chance.below(4), false);
+        let (root, mut rng) = (scratch(), Rng::of(seed));
+        let disk = Disk::below(root.path(), rng.next());
+        let mut harness = JournalHarness::new(&disk, root.path(), 1 << 20);
+        let mut journal = harness.open().unwrap();
+        disk.trouble(FaultKind::SyncLies, rng.below(4), false);
         for _ in 0..8 {
-            story.send(&mut journal, &mut chance).unwrap();
+            harness.append_commit(&mut journal, &mut rng).unwrap();
         }
         drop(journal);
         disk.cut_power();
         // If it opens, everything is there; the disk may have written it all the same.
-        match story.open().map(drop) {
+        match harness.open().map(drop) {
             Ok(()) | Err(JournalError::Corrupt { .. }) => {}
             Err(error) => panic!("{error}"),
         }
@@ -84,18 +84,18 @@ fn a_disk_that_lied_is_found_out() {
 }
 
 /// Cuts the power, or only ends the process, so that what was not synced is still shown and still may be lost.
-fn fall(disk: &Disk, chance: &mut Chance) {
-    if !chance.once_in(3) {
+fn crash(disk: &Disk, rng: &mut Rng) {
+    if !rng.once_in(3) {
         disk.cut_power();
     }
     disk.heal();
 }
 
 /// A journal that came back takes the next commit and keeps it.
-fn goes_on(story: &mut Story, chance: &mut Chance) {
-    let mut journal = story.open().unwrap();
-    story.send(&mut journal, chance).unwrap();
+fn assert_accepts_commits(harness: &mut JournalHarness, rng: &mut Rng) {
+    let mut journal = harness.open().unwrap();
+    harness.append_commit(&mut journal, rng).unwrap();
     drop(journal);
-    story.disk.cut_power();
-    drop(story.open().unwrap());
+    harness.disk.cut_power();
+    drop(harness.open().unwrap());
 }

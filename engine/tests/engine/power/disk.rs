@@ -11,8 +11,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use rustix::io::Errno;
 use windlass_engine::journal::{FileSystem, Media, MediaFile};
 
-use crate::power::file::{Aftermath, Content};
-use crate::power::seeds::Chance;
+use crate::power::file::{Content, FailedSyncEffect};
+use crate::power::seeds::Rng;
 
 /// The disk; clones share it.
 #[derive(Clone)]
@@ -29,9 +29,9 @@ struct State {
     exchanged: Option<[PathBuf; 2]>,
     calls: Vec<Call>,
     handles: usize,
-    trouble: Option<Trouble>,
+    trouble: Option<DiskFault>,
     off: bool,
-    chance: Chance,
+    rng: Rng,
     on_sync: Arc<dyn Fn() + Send + Sync>,
 }
 
@@ -68,15 +68,15 @@ pub(crate) enum Op {
 
 /// What goes wrong, and from which call on, counted from now and from 0.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Trouble {
-    pub(crate) what: What,
+pub(crate) struct DiskFault {
+    pub(crate) what: FaultKind,
     pub(crate) at: usize,
     /// Whether it stays.
     pub(crate) lasting: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum What {
+pub(crate) enum FaultKind {
     /// Everything stops, in the middle of that call; with the power or only the process.
     Freeze,
     /// `ENOSPC`; a write may get a part of its bytes out before.
@@ -86,14 +86,14 @@ pub(crate) enum What {
     /// `EIO` on writing and cutting.
     WriteFails,
     /// `EIO` on syncing.
-    SyncFails(Aftermath),
+    SyncFails(FailedSyncEffect),
     /// A sync that is reported and not made.
     SyncLies,
     /// `EMFILE`.
     NoHandles,
 }
 
-impl What {
+impl FaultKind {
     fn errno(self) -> Errno {
         match self {
             Self::Full => Errno::NOSPC,
@@ -132,14 +132,14 @@ impl Disk {
             handles: 0,
             trouble: None,
             off: false,
-            chance: Chance::of(seed),
+            rng: Rng::of(seed),
             on_sync: Arc::new(|| {}),
         })))
     }
 
     /// Sets what goes wrong from now on.
-    pub(crate) fn trouble(&self, what: What, at: usize, lasting: bool) {
-        self.lock().trouble = Some(Trouble { what, at, lasting });
+    pub(crate) fn trouble(&self, what: FaultKind, at: usize, lasting: bool) {
+        self.lock().trouble = Some(DiskFault { what, at, lasting });
     }
 
     /// The cause is gone; what it did stays done.
@@ -192,13 +192,13 @@ impl Disk {
 
 impl State {
     /// Counts a call and decides whether it goes wrong.
-    fn begin(&mut self, op: Op, path: &Path, handle: Option<usize>) -> Result<(), What> {
-        let wrong = if self.off { Some(What::Freeze) } else { self.strike(op) };
+    fn begin(&mut self, op: Op, path: &Path, handle: Option<usize>) -> Result<(), FaultKind> {
+        let wrong = if self.off { Some(FaultKind::Freeze) } else { self.strike(op) };
         self.calls.push(Call { op, path: path.to_owned(), handle, failed: wrong.is_some() });
         wrong.map_or(Ok(()), Err)
     }
 
-    fn strike(&mut self, op: Op) -> Option<What> {
+    fn strike(&mut self, op: Op) -> Option<FaultKind> {
         let trouble = self.trouble.as_mut()?;
         if !trouble.what.strikes(op) {
             return None;
@@ -211,7 +211,7 @@ impl State {
         if !trouble.lasting {
             self.trouble = None;
         }
-        self.off = what == What::Freeze;
+        self.off = what == FaultKind::Freeze;
         Some(what)
     }
 
@@ -227,8 +227,8 @@ impl State {
         path.ancestors().skip(1).take_while(|dir| *dir != self.root).all(|dir| names.contains_key(dir))
     }
 
-    fn fail_sync(&mut self, file: usize, aftermath: Aftermath) {
-        self.files[file].fail_sync(aftermath, &mut self.chance);
+    fn fail_sync(&mut self, file: usize, aftermath: FailedSyncEffect) {
+        self.files[file].fail_sync(aftermath, &mut self.rng);
     }
 
     fn lose_power(&mut self) {
@@ -236,7 +236,7 @@ impl State {
         // Of each name's changes the disk has the first few, whatever it has of the others.
         let mut stopped = Vec::new();
         for (path, node) in std::mem::take(&mut self.renames) {
-            if stopped.contains(&path) || self.chance.once_in(2) {
+            if stopped.contains(&path) || self.rng.once_in(2) {
                 stopped.push(path);
                 continue;
             }
@@ -246,20 +246,20 @@ impl State {
             };
         }
         if let Some(pair) = self.exchanged.take()
-            && self.chance.once_in(2)
+            && self.rng.once_in(2)
         {
             left = exchanged(left, &pair);
         }
         left = left.iter().filter(|(path, _)| self.is_reachable(path, &left)).map(|(path, node)| (path.clone(), *node)).collect();
         for file in &mut self.files {
-            file.lose_power(&mut self.chance);
+            file.lose_power(&mut self.rng);
         }
         (self.shown, self.stable) = (left.clone(), left);
     }
 
     /// Makes the real directory show what the disk shows; the store, which is no part of the model, may survive or not.
     fn show_all(&mut self) {
-        let keep_store = self.chance.once_in(4);
+        let keep_store = self.rng.once_in(4);
         clear(&self.root, &self.shown, keep_store);
         for (path, node) in &self.shown {
             match node {
@@ -316,7 +316,7 @@ fn clear(dir: &Path, shown: &Names, keep_store: bool) {
 impl Media for Disk {
     fn create_dir(&self, path: &Path) -> io::Result<()> {
         let mut state = self.lock();
-        state.begin(Op::CreateDir, path, None).map_err(What::errno)?;
+        state.begin(Op::CreateDir, path, None).map_err(FaultKind::errno)?;
         fs::create_dir(path)?;
         state.name(path, Some(Node::Directory));
         Ok(())
@@ -325,7 +325,7 @@ impl Media for Disk {
     fn create(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {
         let mut state = self.lock();
         let handle = state.handles;
-        state.begin(Op::Create, path, Some(handle)).map_err(What::errno)?;
+        state.begin(Op::Create, path, Some(handle)).map_err(FaultKind::errno)?;
         if state.shown.contains_key(path) {
             return Err(Errno::EXIST.into());
         }
@@ -339,14 +339,14 @@ impl Media for Disk {
     fn open(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {
         let mut state = self.lock();
         let handle = state.handles;
-        state.begin(Op::Open, path, Some(handle)).map_err(What::errno)?;
+        state.begin(Op::Open, path, Some(handle)).map_err(FaultKind::errno)?;
         let Some(Node::File(file)) = state.shown.get(path).copied() else { return Err(Errno::NOENT.into()) };
         Ok(self.handle(&mut state, path, file))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         let mut state = self.lock();
-        state.begin(Op::Remove, path, None).map_err(What::errno)?;
+        state.begin(Op::Remove, path, None).map_err(FaultKind::errno)?;
         fs::remove_file(path)?;
         state.name(path, None);
         Ok(())
@@ -354,7 +354,7 @@ impl Media for Disk {
 
     fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
         let mut state = self.lock();
-        state.begin(Op::Exchange, other, None).map_err(What::errno)?;
+        state.begin(Op::Exchange, other, None).map_err(FaultKind::errno)?;
         FileSystem.exchange(one, other)?;
         let pair = [one.to_owned(), other.to_owned()];
         state.shown = exchanged(state.shown.clone(), &pair);
@@ -368,7 +368,7 @@ impl Media for Disk {
         let files: Vec<PathBuf> = self.lock().shown.keys().filter(|name| name.parent() == Some(path)).cloned().collect();
         files.iter().try_for_each(|file| self.remove(file))?;
         let mut state = self.lock();
-        state.begin(Op::Remove, path, None).map_err(What::errno)?;
+        state.begin(Op::Remove, path, None).map_err(FaultKind::errno)?;
         fs::remove_dir(path)?;
         state.name(path, None);
         Ok(())
@@ -376,7 +376,7 @@ impl Media for Disk {
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         let mut state = self.lock();
-        state.begin(Op::SyncDir, path, None).map_err(What::errno)?;
+        state.begin(Op::SyncDir, path, None).map_err(FaultKind::errno)?;
         state.exchanged.take_if(|[one, _]| one.parent() == Some(path));
         let renames = std::mem::take(&mut state.renames);
         for (name, node) in renames {
@@ -398,47 +398,47 @@ struct OpenFile {
 }
 
 impl OpenFile {
-    fn begin(&self, op: Op) -> (MutexGuard<'_, State>, Result<(), What>) {
+    fn begin(&self, op: Op) -> (MutexGuard<'_, State>, Result<(), FaultKind>) {
         let mut state = self.disk.lock();
-        let begun = state.begin(op, &self.path, Some(self.handle));
-        (state, begun)
+        let started = state.begin(op, &self.path, Some(self.handle));
+        (state, started)
     }
 }
 
 impl MediaFile for OpenFile {
     fn write_all_at(&mut self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let was_off = self.disk.is_off();
-        let (mut state, begun) = self.begin(Op::Write);
-        let out = match begun {
+        let (mut state, started) = self.begin(Op::Write);
+        let out = match started {
             Ok(()) => bytes.len(),
-            Err(What::Freeze | What::Full | What::WriteFails) if !was_off => state.chance.below(bytes.len() + 1),
+            Err(FaultKind::Freeze | FaultKind::Full | FaultKind::WriteFails) if !was_off => state.rng.below(bytes.len() + 1),
             Err(_) => 0,
         };
         if out > 0 {
             state.files[self.file].write(&bytes[..out], usize::try_from(offset).unwrap());
             state.show_file(self.file);
         }
-        begun.map_err(|what| what.errno().into())
+        started.map_err(|what| what.errno().into())
     }
 
     fn sync_data(&mut self) -> io::Result<()> {
-        let (mut state, begun) = self.begin(Op::Sync);
-        match begun {
+        let (mut state, started) = self.begin(Op::Sync);
+        match started {
             Ok(()) => state.files[self.file].sync(),
-            Err(What::SyncFails(aftermath)) => state.fail_sync(self.file, aftermath),
-            Err(What::SyncLies) => state.fail_sync(self.file, Aftermath::CalledClean),
+            Err(FaultKind::SyncFails(aftermath)) => state.fail_sync(self.file, aftermath),
+            Err(FaultKind::SyncLies) => state.fail_sync(self.file, FailedSyncEffect::CalledClean),
             Err(_) => {}
         }
         state.show_file(self.file);
         let on_sync = Arc::clone(&state.on_sync);
         drop(state);
         on_sync();
-        if begun == Err(What::SyncLies) { Ok(()) } else { begun.map_err(|what| what.errno().into()) }
+        if started == Err(FaultKind::SyncLies) { Ok(()) } else { started.map_err(|what| what.errno().into()) }
     }
 
     fn truncate(&mut self, length: u64) -> io::Result<()> {
-        let (mut state, begun) = self.begin(Op::Truncate);
-        begun.map_err(What::errno)?;
+        let (mut state, started) = self.begin(Op::Truncate);
+        started.map_err(FaultKind::errno)?;
         state.files[self.file].truncate(usize::try_from(length).unwrap());
         state.show_file(self.file);
         Ok(())

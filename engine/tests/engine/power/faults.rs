@@ -4,19 +4,19 @@ use std::path::Path;
 
 use windlass_engine::journal::{DiskJournal, JournalError};
 
-use crate::power::disk::{Call, Disk, Op, What};
-use crate::power::file::Aftermath;
-use crate::power::seeds::{Chance, each_seed};
-use crate::power::story::{Story, scratch};
+use crate::power::disk::{Call, Disk, FaultKind, Op};
+use crate::power::file::FailedSyncEffect;
+use crate::power::harness::{JournalHarness, scratch};
+use crate::power::seeds::{Rng, each_seed};
 
-pub(crate) const FAULTS: [What; 7] = [
-    What::Full,
-    What::ReadOnly,
-    What::WriteFails,
-    What::SyncFails(Aftermath::CalledClean),
-    What::SyncFails(Aftermath::Dropped),
-    What::SyncFails(Aftermath::Kept),
-    What::NoHandles,
+pub(crate) const FAULTS: [FaultKind; 7] = [
+    FaultKind::Full,
+    FaultKind::ReadOnly,
+    FaultKind::WriteFails,
+    FaultKind::SyncFails(FailedSyncEffect::CalledClean),
+    FaultKind::SyncFails(FailedSyncEffect::Dropped),
+    FaultKind::SyncFails(FailedSyncEffect::Kept),
+    FaultKind::NoHandles,
 ];
 
 /// Each fault at each call in turn, once and for good. The journal refuses, loses nothing, and goes on when the cause is gone;
@@ -29,23 +29,23 @@ pub(crate) const FAULTS: [What; 7] = [
 fn every_fault_at_every_call_loses_nothing() {
     each_seed(1, |seed| {
         for (what, lasting) in FAULTS.into_iter().flat_map(|what| [(what, false), (what, true)]) {
-            let struck = (0..200).take_while(|place| strikes(seed, what, *place, lasting)).count();
+            let struck = (0..200).take_while(|place| check_fault_at(seed, what, *place, lasting)).count();
             assert!(struck > 5 && struck < 200, "{what:?} struck {struck} times");
         }
     });
 }
 
 /// Whether there was a call for the fault to strike.
-fn strikes(seed: u64, what: What, place: usize, lasting: bool) -> bool {
-    let (root, mut chance) = (scratch(), Chance::of(seed));
+fn check_fault_at(seed: u64, what: FaultKind, place: usize, lasting: bool) -> bool {
+    let (root, mut rng) = (scratch(), Rng::of(seed));
     let disk = Disk::below(root.path(), seed + place as u64);
-    let mut story = Story::new(&disk, root.path(), 1_500);
+    let mut harness = JournalHarness::new(&disk, root.path(), 1_500);
     disk.trouble(what, place, lasting);
     let case = format!("{what:?} at call {place}, lasting {lasting}");
     let mut failed = false;
     for _ in 0..3 {
-        match story.open() {
-            Ok(mut journal) => failed |= tell_until_refused(&mut story, &mut journal, &mut chance, lasting),
+        match harness.open() {
+            Ok(mut journal) => failed |= append_until_refused(&mut harness, &mut journal, &mut rng, lasting),
             Err(error) => {
                 assert_explained(&error.to_string(), what, root.path(), &case);
                 failed = true;
@@ -57,24 +57,24 @@ fn strikes(seed: u64, what: What, place: usize, lasting: bool) -> bool {
     }
     assert_no_call_on_what_failed_to_sync(&disk.calls(), &case);
     disk.heal();
-    let mut journal = story.open().unwrap();
-    story.send(&mut journal, &mut chance).unwrap();
+    let mut journal = harness.open().unwrap();
+    harness.append_commit(&mut journal, &mut rng).unwrap();
     drop(journal);
     disk.cut_power();
-    story.open().unwrap();
+    harness.open().unwrap();
     failed
 }
 
 /// Writes until the fault shows; then once more, which a passing fault allows and a failed sync never does.
-fn tell_until_refused(story: &mut Story, journal: &mut DiskJournal, chance: &mut Chance, lasting: bool) -> bool {
-    let Some(error) = (0..6).find_map(|_| story.send(journal, chance).err()) else { return false };
-    let calls = story.disk.calls().len();
-    let begun = story.begun.clone();
-    let again = story.send(journal, chance);
+fn append_until_refused(harness: &mut JournalHarness, journal: &mut DiskJournal, rng: &mut Rng, lasting: bool) -> bool {
+    let Some(error) = (0..6).find_map(|_| harness.append_commit(journal, rng).err()) else { return false };
+    let calls = harness.disk.calls().len();
+    let started = harness.started.clone();
+    let again = harness.append_commit(journal, rng);
     if matches!(error, JournalError::SyncFailed { .. }) {
         assert!(matches!(again, Err(JournalError::SyncFailed { .. })), "{again:?} after {error}");
-        assert_eq!(story.disk.calls().len(), calls, "a journal that failed to sync is left alone");
-        story.begun = begun;
+        assert_eq!(harness.disk.calls().len(), calls, "a journal that failed to sync is left alone");
+        harness.started = started;
     } else {
         assert!(lasting || again.is_ok(), "{again:?} after {error}");
     }
@@ -82,12 +82,12 @@ fn tell_until_refused(story: &mut Story, journal: &mut DiskJournal, chance: &mut
 }
 
 /// The answer names what could not be done with which file, and the system's reason.
-pub(crate) fn assert_explained(text: &str, what: What, root: &Path, case: &str) {
+pub(crate) fn assert_explained(text: &str, what: FaultKind, root: &Path, case: &str) {
     let reason = match what {
-        What::Full => "no disk space left for the journal at",
-        What::ReadOnly => "Read-only file system",
-        What::NoHandles => "Too many open files",
-        What::WriteFails | What::SyncFails(_) | What::SyncLies | What::Freeze => "Input/output error",
+        FaultKind::Full => "no disk space left for the journal at",
+        FaultKind::ReadOnly => "Read-only file system",
+        FaultKind::NoHandles => "Too many open files",
+        FaultKind::WriteFails | FaultKind::SyncFails(_) | FaultKind::SyncLies | FaultKind::Freeze => "Input/output error",
     };
     assert!(text.contains(reason) && text.contains(root.parent().unwrap().to_str().unwrap()), "{case}: {text}");
 }
@@ -106,16 +106,16 @@ pub(crate) fn assert_no_call_on_what_failed_to_sync(calls: &[Call], case: &str) 
 #[test]
 fn faults_among_crashes_lose_nothing() {
     each_seed(300, |seed| {
-        let (root, mut chance) = (scratch(), Chance::of(seed));
-        let disk = Disk::below(root.path(), chance.next());
-        let mut story = Story::new(&disk, root.path(), 1_000 + chance.next() % 6_000);
-        for _ in 0..3 + chance.below(4) {
-            let what = if chance.once_in(3) { What::Freeze } else { FAULTS[chance.below(FAULTS.len())] };
-            disk.trouble(what, chance.below(20), what == What::Freeze || chance.once_in(2));
-            if let Ok(mut journal) = story.open() {
-                let (mut refusals, most) = (0, chance.below(4));
+        let (root, mut rng) = (scratch(), Rng::of(seed));
+        let disk = Disk::below(root.path(), rng.next());
+        let mut harness = JournalHarness::new(&disk, root.path(), 1_000 + rng.next() % 6_000);
+        for _ in 0..3 + rng.below(4) {
+            let what = if rng.once_in(3) { FaultKind::Freeze } else { FAULTS[rng.below(FAULTS.len())] };
+            disk.trouble(what, rng.below(20), what == FaultKind::Freeze || rng.once_in(2));
+            if let Ok(mut journal) = harness.open() {
+                let (mut refusals, most) = (0, rng.below(4));
                 for _ in 0..12 {
-                    match story.send(&mut journal, &mut chance) {
+                    match harness.append_commit(&mut journal, &mut rng) {
                         Ok(()) => {}
                         Err(JournalError::SyncFailed { .. }) => break,
                         Err(_) => refusals += 1,
@@ -126,12 +126,12 @@ fn faults_among_crashes_lose_nothing() {
                 }
             }
             assert_no_call_on_what_failed_to_sync(&disk.calls(), "at random");
-            if chance.once_in(2) {
+            if rng.once_in(2) {
                 disk.cut_power();
             }
             disk.heal();
         }
-        story.open().unwrap();
+        harness.open().unwrap();
     });
 }
 
@@ -142,18 +142,18 @@ fn faults_among_crashes_lose_nothing() {
 #[test]
 fn a_segment_that_was_refused_does_not_come_back() {
     each_seed(250, |seed| {
-        let (root, mut chance) = (scratch(), Chance::of(seed));
-        let disk = Disk::below(root.path(), chance.next());
-        let mut story = Story::new(&disk, root.path(), 1_500);
-        let mut journal = story.open().unwrap();
-        disk.trouble(What::WriteFails, chance.below(12), false);
-        assert!((0..200).any(|_| story.send(&mut journal, &mut chance).is_err()));
+        let (root, mut rng) = (scratch(), Rng::of(seed));
+        let disk = Disk::below(root.path(), rng.next());
+        let mut harness = JournalHarness::new(&disk, root.path(), 1_500);
+        let mut journal = harness.open().unwrap();
+        disk.trouble(FaultKind::WriteFails, rng.below(12), false);
+        assert!((0..200).any(|_| harness.append_commit(&mut journal, &mut rng).is_err()));
         // The next commit may still find room in the segment before; it is cut off before its sync.
-        disk.trouble(What::Freeze, 1, true);
-        story.send(&mut journal, &mut chance).unwrap_err();
+        disk.trouble(FaultKind::Freeze, 1, true);
+        harness.append_commit(&mut journal, &mut rng).unwrap_err();
         drop(journal);
         disk.cut_power();
         disk.heal();
-        story.open().unwrap();
+        harness.open().unwrap();
     });
 }

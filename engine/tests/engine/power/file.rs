@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::power::seeds::Chance;
+use crate::power::seeds::Rng;
 
 /// What a disk writes as a whole or not at all.
 pub(crate) const SECTOR: usize = 512;
@@ -22,7 +22,7 @@ pub(crate) struct Content {
 
 /// What a failed sync does to the changes that it should have written; systems differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Aftermath {
+pub(crate) enum FailedSyncEffect {
     /// They are shown and called clean, so that the next sync passes them over: ext4, XFS.
     CalledClean,
     /// They are gone, also from what is shown: Btrfs.
@@ -56,39 +56,39 @@ impl Content {
         self.versions.clear();
     }
 
-    pub(crate) fn fail_sync(&mut self, aftermath: Aftermath, chance: &mut Chance) {
-        if aftermath == Aftermath::Kept {
+    pub(crate) fn fail_sync(&mut self, aftermath: FailedSyncEffect, rng: &mut Rng) {
+        if aftermath == FailedSyncEffect::Kept {
             return;
         }
-        self.stable = self.survivor(chance);
-        if aftermath == Aftermath::Dropped {
+        self.stable = self.survivor(rng);
+        if aftermath == FailedSyncEffect::Dropped {
             self.shown = self.stable.clone();
         }
         self.dirty.clear();
         self.versions.clear();
     }
 
-    pub(crate) fn lose_power(&mut self, chance: &mut Chance) {
-        self.fail_sync(Aftermath::Dropped, chance);
+    pub(crate) fn lose_power(&mut self, rng: &mut Rng) {
+        self.fail_sync(FailedSyncEffect::Dropped, rng);
     }
 
     /// What a power cut leaves: each changed sector in any of its versions, at any length that the file had or passed through.
-    fn survivor(&self, chance: &mut Chance) -> Vec<u8> {
+    fn survivor(&self, rng: &mut Rng) -> Vec<u8> {
         let lengths: Vec<usize> = self.versions.iter().chain([&self.stable]).map(Vec::len).collect();
         let (least, most) = (*lengths.iter().min().unwrap(), *lengths.iter().max().unwrap());
-        let between = least + chance.below(most - least + 1);
-        let length = match chance.below(4) {
+        let between = least + rng.below(most - least + 1);
+        let length = match rng.below(4) {
             0 => between,
             1 => between.next_multiple_of(SECTOR).min(most),
-            _ => lengths[chance.below(lengths.len())],
+            _ => lengths[rng.below(lengths.len())],
         };
         let mut found = self.stable.clone();
         found.resize(length, 0);
         // From none to all of the changed sectors were written.
-        let share = chance.below(5);
+        let share = rng.below(5);
         for at in &self.dirty {
-            if chance.below(4) < share {
-                let version = &self.versions[chance.below(self.versions.len())];
+            if rng.below(4) < share {
+                let version = &self.versions[rng.below(self.versions.len())];
                 copy_sector(version, &mut found, *at);
             }
         }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use windlass_engine::journal::{DiskJournal, Journal, JournalError, JournalOptions, JournalReader, Pruned, verify};
 use windlass_engine::{Clock, Event, NewEvent, Timestamp};
 
-use crate::power::disk::{Disk, What};
+use crate::power::disk::{Disk, FaultKind};
 use crate::power::faults::FAULTS;
+use crate::power::harness::{FrozenClock, history, plain, run, scratch};
 use crate::power::seeds::each_seed;
-use crate::power::story::{Still, history, plain, run, scratch};
 
 const KEPT: u8 = 0;
 const ENDED: u8 = 1;
@@ -17,7 +17,7 @@ const EVENTS: u64 = 4;
 
 /// What follows the trouble; in the end the power is always cut.
 #[derive(Clone, Copy, PartialEq, Debug)]
-enum Then {
+enum AfterFault {
     Nothing,
     Restart,
     GoOn,
@@ -26,8 +26,8 @@ enum Then {
 #[test]
 fn a_crash_at_every_call_of_a_prune_leaves_the_other_runs_whole() {
     each_seed(3, |seed| {
-        for then in [Then::Nothing, Then::Restart] {
-            let struck = (0..100).take_while(|place| strikes(seed, What::Freeze, *place, then)).count();
+        for then in [AfterFault::Nothing, AfterFault::Restart] {
+            let struck = (0..100).take_while(|place| check_fault_at(seed, FaultKind::Freeze, *place, then)).count();
             assert!(struck > 15 && struck < 100, "struck {struck} times");
         }
     });
@@ -37,7 +37,7 @@ fn a_crash_at_every_call_of_a_prune_leaves_the_other_runs_whole() {
 fn the_journal_goes_on_after_every_fault_in_a_prune() {
     each_seed(1, |seed| {
         for what in FAULTS {
-            let struck = (0..100).take_while(|place| strikes(seed, what, *place, Then::GoOn)).count();
+            let struck = (0..100).take_while(|place| check_fault_at(seed, what, *place, AfterFault::GoOn)).count();
             assert!(struck > 3 && struck < 100, "{what:?} struck {struck} times");
         }
     });
@@ -54,7 +54,7 @@ fn nothing_to_prune_writes_nothing() {
 }
 
 /// Whether there was a call for the trouble to strike.
-fn strikes(seed: u64, what: What, place: usize, then: Then) -> bool {
+fn check_fault_at(seed: u64, what: FaultKind, place: usize, then: AfterFault) -> bool {
     let (root, case) = (scratch(), format!("{what:?} at call {place}, then {then:?}"));
     let (dir, disk) = (root.path(), Disk::below(root.path(), seed.wrapping_mul(101).wrapping_add(place as u64)));
     let mut journal = filled(&disk, dir);
@@ -62,14 +62,14 @@ fn strikes(seed: u64, what: What, place: usize, then: Then) -> bool {
     let pruned = journal.prune(Timestamp::from_micros(1));
     disk.heal();
     assert_eq!(pruned.is_err(), disk.calls().iter().any(|call| call.failed), "{case}");
-    assert!(what != What::Full || !dir.join("log.pruned").exists(), "{case}: a full disk gets its space back");
-    if then == Then::Restart {
+    assert!(what != FaultKind::Full || !dir.join("log.pruned").exists(), "{case}: a full disk gets its space back");
+    if then == AfterFault::Restart {
         drop(journal);
         journal = open(&disk, dir);
     }
     let mut kept = EVENTS;
-    if then != Then::Nothing {
-        let stopped = then == Then::GoOn && matches!(pruned, Err(JournalError::SyncFailed { .. }));
+    if then != AfterFault::Nothing {
+        let stopped = then == AfterFault::GoOn && matches!(pruned, Err(JournalError::SyncFailed { .. }));
         assert_eq!(journal.append(&[event(KEPT, kept + 1)]).is_err(), stopped, "{case}");
         kept += u64::from(!stopped);
         assert_eq!(history(&mut journal, run(KEPT)), events(KEPT, kept), "{case}");
@@ -95,7 +95,7 @@ fn holds_secret(disk: &Disk) -> bool {
 }
 
 fn open(disk: &Disk, dir: &Path) -> DiskJournal {
-    let clock: Arc<dyn Clock> = Arc::new(Still);
+    let clock: Arc<dyn Clock> = Arc::new(FrozenClock);
     let options = JournalOptions { segment_bytes: 1_500, media: Arc::new(disk.clone()), ..JournalOptions::default() };
     DiskJournal::open(dir, &clock, options).unwrap()
 }

@@ -4,9 +4,9 @@ use crate::support::seeds::seeds;
 
 /// A small generator (splitmix64); the cases need spread, not secrecy.
 #[derive(Clone, Debug)]
-pub(crate) struct Chance(u64);
+pub(crate) struct Rng(u64);
 
-impl Chance {
+impl Rng {
     pub(crate) fn of(seed: u64) -> Self {
         Self(seed)
     }

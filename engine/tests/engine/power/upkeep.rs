@@ -15,13 +15,13 @@ use windlass_engine::{
 };
 
 use crate::power::disk::Disk;
-use crate::power::story::scratch;
+use crate::power::harness::scratch;
 
 /// What was done to the world, in order.
 #[derive(Default)]
-pub(crate) struct World(Mutex<Vec<String>>);
+pub(crate) struct FakeWorld(Mutex<Vec<String>>);
 
-impl World {
+impl FakeWorld {
     pub(crate) fn done(&self) -> Vec<String> {
         self.0.lock().unwrap().clone()
     }
@@ -40,7 +40,7 @@ macro_rules! doing {
         impl Activity for $type {
             const NAME: ActivityName = ActivityName::new($name);
             const EFFECT: Effect = Effect::$effect;
-            type World = World;
+            type World = FakeWorld;
             type Output = u32;
 
             fn summary(&self) -> String {
@@ -48,7 +48,7 @@ macro_rules! doing {
             }
 
             /// Takes a quarter of a minute; the first attempt at what is called flaky fails.
-            async fn run(self, cx: ActivityContext<World>) -> Result<u32, ActivityError> {
+            async fn run(self, cx: ActivityContext<FakeWorld>) -> Result<u32, ActivityError> {
                 cx.sleep(Duration::from_secs(15)).await;
                 if self.0 == "flaky" && cx.attempt().number == 1 {
                     return Err(ActivityError::transient("busy", "try again"));
@@ -57,7 +57,7 @@ macro_rules! doing {
                 Ok(cx.attempt().number)
             }
 
-            async fn check_outcome(&self, cx: ActivityContext<World>) -> Result<OutcomeCheck<u32>, ActivityError> {
+            async fn check_outcome(&self, cx: ActivityContext<FakeWorld>) -> Result<OutcomeCheck<u32>, ActivityError> {
                 Ok(match cx.world().times(&self.0) {
                     0 => OutcomeCheck::DidNotHappen("no mark".to_owned()),
                     _ => OutcomeCheck::Happened { output: cx.attempt().number, evidence: "its mark".to_owned() },
@@ -80,7 +80,7 @@ async fn upkeep(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
     ctx.run(Kick("second".to_owned())).timeout(Duration::from_secs(30)).await
 }
 
-pub(crate) fn registry(world: &Arc<World>) -> Registry {
+pub(crate) fn registry(world: &Arc<FakeWorld>) -> Registry {
     let registry = Registry::new().workflow("upkeep", 1, upkeep);
     registry.activity::<Look>(world).activity::<Set>(world).activity::<Kick>(world)
 }
@@ -113,13 +113,13 @@ pub(crate) fn history(journal: &mut DiskJournal) -> Vec<Record> {
 }
 
 /// Looks, before each attempt, whether a power cut at this moment would leave its begin on record.
-pub(crate) struct Foresight {
+pub(crate) struct DurabilityCheck {
     disk: Disk,
     dir: PathBuf,
     premature: Mutex<Vec<String>>,
 }
 
-impl Foresight {
+impl DurabilityCheck {
     pub(crate) fn new(disk: &Disk, dir: &Path) -> Arc<Self> {
         Arc::new(Self { disk: disk.clone(), dir: dir.to_owned(), premature: Mutex::default() })
     }
@@ -151,7 +151,7 @@ fn restore(files: &BTreeMap<PathBuf, Vec<u8>>, from: &Path, to: &Path) {
     }
 }
 
-impl AttemptHook for Foresight {
+impl AttemptHook for DurabilityCheck {
     fn before(&self, info: &AttemptInfo) -> Before {
         if !self.is_on_disk(info) {
             self.premature.lock().unwrap().push(format!("{info:?}"));

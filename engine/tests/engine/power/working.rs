@@ -10,30 +10,30 @@ use windlass_engine::{
     Clock, CommandId, Event, OpenRun, Record, RunEnd, Timestamp, Until, Update, Worker, WorkerOptions, WorkerReport,
 };
 
-use crate::power::clocks::Wall;
-use crate::power::disk::{Disk, What};
+use crate::power::clocks::WallClock;
+use crate::power::disk::{Disk, FaultKind};
 use crate::power::faults::{FAULTS, assert_explained, assert_no_call_on_what_failed_to_sync};
-use crate::power::seeds::{Chance, each_seed};
-use crate::power::story::scratch;
-use crate::power::upkeep::{Foresight, World, history, registry, start};
+use crate::power::harness::scratch;
+use crate::power::seeds::{Rng, each_seed};
+use crate::power::upkeep::{DurabilityCheck, FakeWorld, history, registry, start};
 
 /// A journal on a disk of its own, a world, and a clock on the wall.
-struct Site {
+struct Harness {
     root: tempfile::TempDir,
     disk: Disk,
-    world: Arc<World>,
-    wall: Wall,
-    foresight: Arc<Foresight>,
+    world: Arc<FakeWorld>,
+    wall: WallClock,
+    durability: Arc<DurabilityCheck>,
     /// What the worker said is on record.
-    told: Vec<Record>,
+    reported: Vec<Record>,
 }
 
-impl Site {
+impl Harness {
     fn new(seed: u64) -> Self {
         let root = scratch();
         let disk = Disk::below(root.path(), seed);
-        let foresight = Foresight::new(&disk, &root.path().join("journal"));
-        Self { root, disk, world: Arc::default(), wall: Wall::new(), foresight, told: Vec::new() }
+        let durability = DurabilityCheck::new(&disk, &root.path().join("journal"));
+        Self { root, disk, world: Arc::default(), wall: WallClock::new(), durability, reported: Vec::new() }
     }
 
     fn open(&self) -> Result<DiskJournal, windlass_engine::journal::JournalError> {
@@ -47,11 +47,13 @@ impl Site {
     async fn work(&mut self) -> Result<WorkerReport, String> {
         let mut journal = self.open().map_err(|e| e.to_string())?;
         let found = history(&mut journal);
-        assert!(found.len() >= self.told.len(), "{} told, {} found", self.told.len(), found.len());
-        let same = |(told, found): (&Record, &Record)| (told.seq, told.at, &told.event) == (found.seq, found.at, &found.event);
-        assert!(self.told.iter().zip(&found).all(same));
-        self.told.clone_from(&found);
-        let hook: Arc<Foresight> = Arc::clone(&self.foresight);
+        assert!(found.len() >= self.reported.len(), "{} told, {} found", self.reported.len(), found.len());
+        let same = |(reported, found): (&Record, &Record)| {
+            (reported.seq, reported.at, &reported.event) == (found.seq, found.at, &found.event)
+        };
+        assert!(self.reported.iter().zip(&found).all(same));
+        self.reported.clone_from(&found);
+        let hook: Arc<DurabilityCheck> = Arc::clone(&self.durability);
         let options = WorkerOptions { until: Until::Settled, hook: Some(hook), ..WorkerOptions::default() };
         let worker = Worker::new(Box::new(journal), registry(&self.world), Arc::new(self.wall.clone()), options);
         let (handle, mut updates) = (worker.handle(), worker.handle().watch());
@@ -59,7 +61,7 @@ impl Site {
             if found.is_empty() { futures::future::join(handle.send(start()), worker.run()).await.1 } else { worker.run().await };
         while let Ok(update) = updates.try_recv() {
             if let Update::Recorded(record) = update {
-                self.told.push((*record).clone());
+                self.reported.push((*record).clone());
             }
         }
         report.map_err(|e| e.to_string())
@@ -76,7 +78,7 @@ impl Site {
             let times = done.iter().filter(|done| *done == name).count();
             assert!(times == 1 || (times > 1 && !once), "{case}: {name} was done {times} times");
         }
-        assert_eq!(self.foresight.premature(), Vec::<String>::new(), "{case}");
+        assert_eq!(self.durability.premature(), Vec::<String>::new(), "{case}");
         assert_eq!(verify(&self.root.path().join("journal")).unwrap().damage, None, "{case}");
         records
     }
@@ -90,7 +92,7 @@ impl Site {
 async fn the_worker_stops_at_every_fault_and_goes_on_when_it_is_gone() {
     for (what, lasting) in FAULTS.into_iter().flat_map(|what| [(what, false), (what, true)]) {
         let mut place = 0;
-        while stops_and_goes_on(what, lasting, place).await {
+        while check_stop_and_resume(what, lasting, place).await {
             place += 1;
         }
         assert!((5..200).contains(&place), "{what:?} struck {place} times");
@@ -98,9 +100,9 @@ async fn the_worker_stops_at_every_fault_and_goes_on_when_it_is_gone() {
 }
 
 /// Whether there was a call for the fault to strike.
-async fn stops_and_goes_on(what: What, lasting: bool, place: usize) -> bool {
+async fn check_stop_and_resume(what: FaultKind, lasting: bool, place: usize) -> bool {
     let case = format!("{what:?} at call {place}, lasting {lasting}");
-    let mut site = Site::new(place as u64);
+    let mut site = Harness::new(place as u64);
     site.disk.trouble(what, place, lasting);
     let stopped = site.work().await.err();
     assert_no_call_on_what_failed_to_sync(&site.disk.calls(), &case);
@@ -121,7 +123,7 @@ async fn stops_and_goes_on(what: What, lasting: bool, place: usize) -> bool {
 /// Seen to fail with the limit counted from before its intent was synced.
 #[tokio::test(start_paused = true)]
 async fn a_slow_disk_costs_time_and_nothing_else() {
-    let mut site = Site::new(0);
+    let mut site = Harness::new(0);
     let wall = site.wall.clone();
     site.disk.at_each_sync(move || wall.jump(20));
     site.work().await.unwrap();
@@ -147,14 +149,14 @@ fn timers_and_retries_keep_to_a_clock_that_jumps() {
 
 /// Whether a record has an earlier time than the one before it: their order is that of the sequence.
 async fn jumps(seed: u64) -> bool {
-    let (mut site, mut chance) = (Site::new(seed), Chance::of(seed));
+    let (mut site, mut rng) = (Harness::new(seed), Rng::of(seed));
     for _ in 0..3 {
         let wall = site.wall.clone();
-        let death = Duration::from_secs(1 + chance.next() % 3_000);
+        let death = Duration::from_secs(1 + rng.next() % 3_000);
         let clockwork = async {
             loop {
-                tokio::time::sleep(Duration::from_secs(1 + chance.next() % 900)).await;
-                wall.jump(i64::try_from(chance.below(4 * 3_600)).unwrap() - 2 * 3_600);
+                tokio::time::sleep(Duration::from_secs(1 + rng.next() % 900)).await;
+                wall.jump(i64::try_from(rng.below(4 * 3_600)).unwrap() - 2 * 3_600);
             }
         };
         tokio::select! {

@@ -4,35 +4,35 @@ use std::sync::Arc;
 
 use windlass_engine::{CommandId, Either, Event, Gate, Registry, WorkflowContext, WorkflowError, WorkflowResult, replay};
 
-use crate::replay::support::{History, Say, say};
+use crate::replay::support::{Echo, History, echo};
 
 async fn two_words(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
-    let first = ctx.run(say("one")).await?;
-    let second = ctx.run(say("two")).await?;
+    let first = ctx.run(echo("one")).await?;
+    let second = ctx.run(echo("two")).await?;
     Ok(format!("{first} {second}"))
 }
 
 async fn both(ctx: WorkflowContext, (): ()) -> WorkflowResult<Vec<String>> {
-    ctx.all([ctx.run(say("a")), ctx.run(say("b"))]).await.into_iter().collect()
+    ctx.all([ctx.run(echo("a")), ctx.run(echo("b"))]).await.into_iter().collect()
 }
 
 async fn first_of_two(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
-    match ctx.race(ctx.run(say("a")), ctx.run(say("b"))).await {
+    match ctx.race(ctx.run(echo("a")), ctx.run(echo("b"))).await {
         Either::First(word) => Ok(format!("first {}", word?)),
         Either::Second(word) => Ok(format!("second {}", word?)),
     }
 }
 
 async fn asks_then_gate(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
-    ctx.run(say("one")).await?;
+    ctx.run(echo("one")).await?;
     let yes = ctx.gate(Gate::new("go", "Shall it?")).await?;
     Ok(yes.by)
 }
 
 async fn cleans_up(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
-    match ctx.run(say("work")).await {
+    match ctx.run(echo("work")).await {
         Err(WorkflowError::Cancelled) => {
-            ctx.run(say("clean")).await?;
+            ctx.run(echo("clean")).await?;
             Err(WorkflowError::Cancelled)
         }
         other => other,
@@ -48,7 +48,7 @@ async fn keeps_a_waker(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
     let kept = Arc::new(std::sync::Mutex::new(None));
     let stray = kept.clone();
     ctx.race(
-        ctx.run(say("a")),
+        ctx.run(echo("a")),
         std::future::poll_fn(move |cx| {
             *stray.lock().unwrap() = Some(cx.waker().clone());
             std::task::Poll::<()>::Pending
@@ -60,7 +60,7 @@ async fn keeps_a_waker(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
 
 async fn patched(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
     let word = if ctx.patched("new-word") { "new" } else { "old" };
-    ctx.run(say(word)).await
+    ctx.run(echo(word)).await
 }
 
 fn registry() -> Registry {
@@ -73,7 +73,7 @@ fn registry() -> Registry {
         .workflow("foreign", 1, foreign)
         .workflow("keeps-a-waker", 1, keeps_a_waker)
         .workflow("patched", 1, patched)
-        .activity::<Say>(&Arc::new(()))
+        .activity::<Echo>(&Arc::new(()))
 }
 
 /// What a history leads to, in one line: the commands asked for next, or the end, or the mismatch.
@@ -114,10 +114,10 @@ fn a_history_leads_to_the_next_commands() {
 
 #[test]
 fn a_race_gives_the_loser_up_in_either_order() {
-    let begun = || History::of("first-of-two").asked(0, "a").asked(1, "b");
-    let (second, first) = (outcome(begun().answered(1, "B")), outcome(begun().answered(0, "A")));
+    let started = || History::of("first-of-two").asked(0, "a").asked(1, "b");
+    let (second, first) = (outcome(started().answered(1, "B")), outcome(started().answered(0, "A")));
     assert_eq!((first.as_str(), second.as_str()), (r#"completed "first A""#, r#"completed "second B""#));
-    let step = replay(begun().answered(1, "B").0, &registry()).unwrap();
+    let step = replay(started().answered(1, "B").0, &registry()).unwrap();
     assert_eq!(step.asked.iter().map(in_short).collect::<Vec<_>>(), ["#2 cancel #0"]);
 }
 
@@ -161,10 +161,10 @@ fn a_patch_marker_decides_the_side() {
 fn time_and_randomness_are_the_same_on_each_replay() {
     async fn draws(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
         let before = ctx.now();
-        ctx.run(say("one")).await?;
+        ctx.run(echo("one")).await?;
         Ok(format!("{before} {} {} {}", ctx.now(), ctx.uuid(), ctx.random()))
     }
-    let registry = Registry::new().workflow("draws", 1, draws).activity::<Say>(&Arc::new(()));
+    let registry = Registry::new().workflow("draws", 1, draws).activity::<Echo>(&Arc::new(()));
     let run = || replay(History::of("draws").asked(0, "one").answered(0, "ONE").0, &registry).unwrap().ended;
     assert_eq!(run(), run());
     let text = run().unwrap().unwrap().to_string();

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use windlass_engine::{Event, ParkReason, WorkflowContext, WorkflowResult};
 
-use crate::support::{Bench, DeclareTouch, touch};
+use crate::support::{DeclareTouch, WorkerHarness, touch};
 
 async fn touches_by_hash(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
     let names: HashMap<u32, String> = (0..64).map(|n| (n, format!("thing {n}"))).collect();
@@ -24,14 +24,15 @@ async fn steady_then_by_hash(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32
 /// Seen to fail with the second machine left out, and with it not led along what the worker records.
 #[tokio::test(start_paused = true)]
 async fn a_hash_map_is_caught_on_the_first_run() {
-    let bench = Bench::new(|registry| registry.workflow("hash", 1, touches_by_hash).workflow("later", 1, steady_then_by_hash));
-    let run = bench.start("hash").await;
-    assert_eq!(bench.touched(), Vec::<String>::new());
-    assert_eq!(bench.history(run), "RunStarted\nRunParked");
-    let run = bench.start("later").await;
-    assert_eq!(bench.touched(), ["first"]);
-    assert_eq!(bench.history(run), "RunStarted\nActivityScheduled #0\nActivityCompleted #0\nRunParked");
-    let why = bench.records(run).pop().map(|record| record.event);
+    let harness =
+        WorkerHarness::new(|registry| registry.workflow("hash", 1, touches_by_hash).workflow("later", 1, steady_then_by_hash));
+    let run = harness.start("hash").await;
+    assert_eq!(harness.touched(), Vec::<String>::new());
+    assert_eq!(harness.history(run), "RunStarted\nRunParked");
+    let run = harness.start("later").await;
+    assert_eq!(harness.touched(), ["first"]);
+    assert_eq!(harness.history(run), "RunStarted\nActivityScheduled #0\nActivityCompleted #0\nRunParked");
+    let why = harness.records(run).pop().map(|record| record.event);
     let Some(Event::RunParked { why: ParkReason::Nondeterminism { message } }) = why else { panic!("{why:?}") };
     assert!(message.contains("two replays of the workflow differ after event 3"), "{message}");
     assert_eq!(message.matches("tests/engine/replay/live.rs:").count(), 2, "{message}");

@@ -11,15 +11,15 @@ use windlass_engine::{
     CommandId, Either, Event, Gate, Json, Registry, Timestamp, WorkflowContext, WorkflowError, WorkflowResult, replay,
 };
 
-use crate::replay::support::{History, Say, say, without_lines};
+use crate::replay::support::{Echo, History, echo, without_lines};
 
 /// What is said of a history whose workflow is now this function.
-fn said<F, Fut>(history: History, now: F) -> String
+fn mismatch_text<F, Fut>(history: History, now: F) -> String
 where
     F: Fn(WorkflowContext, ()) -> Fut + Send + Sync + 'static,
     Fut: Future<Output = WorkflowResult<String>> + Send + 'static,
 {
-    let registry = Registry::new().workflow("talk", 2, now).activity::<Say>(&Arc::new(()));
+    let registry = Registry::new().workflow("talk", 2, now).activity::<Echo>(&Arc::new(()));
     match replay(history.0, &registry) {
         Err(mismatch) => without_lines(&mismatch.message),
         Ok(step) => panic!("it replays, and asks for {:?}", step.asked),
@@ -39,30 +39,30 @@ fn old_place() -> String {
 }
 
 async fn one_then_two(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
-    ctx.run(say("one")).await?;
-    ctx.run(say("two")).await
+    ctx.run(echo("one")).await?;
+    ctx.run(echo("two")).await
 }
 
 async fn both(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
-    let words: WorkflowResult<Vec<String>> = ctx.all([ctx.run(say("a")), ctx.run(say("b"))]).await.into_iter().collect();
-    ctx.run(say(&words?.concat())).await
+    let words: WorkflowResult<Vec<String>> = ctx.all([ctx.run(echo("a")), ctx.run(echo("b"))]).await.into_iter().collect();
+    ctx.run(echo(&words?.concat())).await
 }
 
 async fn first_of_two(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
-    match ctx.race(ctx.run(say("a")), ctx.run(say("b"))).await {
-        Either::First(word) | Either::Second(word) => ctx.run(say(&word?)).await,
+    match ctx.race(ctx.run(echo("a")), ctx.run(echo("b"))).await {
+        Either::First(word) | Either::Second(word) => ctx.run(echo(&word?)).await,
     }
 }
 
 #[test]
 fn a_changed_order() {
-    insta::assert_snapshot!(said(talk().asked(0, "b").asked(1, "a"), both));
+    insta::assert_snapshot!(mismatch_text(talk().asked(0, "b").asked(1, "a"), both));
 }
 
 #[test]
 fn a_changed_kind() {
     let timer = Event::TimerStarted { command: command(0), due_at: Timestamp::from_micros(5), site: old_place(), why: None };
-    insta::assert_snapshot!(said(talk().then(timer), one_then_two));
+    insta::assert_snapshot!(mismatch_text(talk().then(timer), one_then_two));
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn a_changed_name() {
     if let Event::ActivityScheduled { activity, .. } = &mut history.0[1].event {
         "shout".clone_into(activity);
     }
-    insta::assert_snapshot!(said(history, one_then_two));
+    insta::assert_snapshot!(mismatch_text(history, one_then_two));
 }
 
 #[test]
@@ -80,67 +80,70 @@ fn a_changed_class() {
     if let Event::ActivityScheduled { class, .. } = &mut history.0[1].event {
         *class = windlass_engine::Effect::Once;
     }
-    insta::assert_snapshot!(said(history, one_then_two));
+    insta::assert_snapshot!(mismatch_text(history, one_then_two));
 }
 
 #[test]
 fn a_changed_input() {
-    insta::assert_snapshot!(said(talk().asked(0, "one").answered(0, "ONE").asked(1, "three"), one_then_two));
+    insta::assert_snapshot!(mismatch_text(talk().asked(0, "one").answered(0, "ONE").asked(1, "three"), one_then_two));
 }
 
 #[test]
 fn a_command_that_is_missing() {
-    insta::assert_snapshot!(said(talk().asked(0, "one").asked(1, "two"), one_then_two));
+    insta::assert_snapshot!(mismatch_text(talk().asked(0, "one").asked(1, "two"), one_then_two));
 }
 
 #[test]
 fn a_command_that_is_missing_at_the_end() {
     let history = talk().asked(0, "one").answered(0, "1").asked(1, "two").answered(1, "2").asked(2, "three");
-    insta::assert_snapshot!(said(history, one_then_two));
+    insta::assert_snapshot!(mismatch_text(history, one_then_two));
 }
 
 #[test]
 fn a_command_too_many() {
     let gate = Event::GateOpened { command: command(1), gate: "go".to_owned(), text: String::new(), site: old_place() };
-    insta::assert_snapshot!(said(talk().asked(0, "a").then(gate), both));
+    insta::assert_snapshot!(mismatch_text(talk().asked(0, "a").then(gate), both));
 }
 
 #[test]
 fn a_command_too_many_at_the_end() {
     let done = Event::RunCompleted { output: Json::null() };
-    insta::assert_snapshot!(said(talk().asked(0, "one").answered(0, "1").then(done), one_then_two));
+    insta::assert_snapshot!(mismatch_text(talk().asked(0, "one").answered(0, "1").then(done), one_then_two));
 }
 
 #[test]
 fn an_end_that_the_code_does_not_come_to() {
     let done = Event::RunCompleted { output: Json::null() };
-    insta::assert_snapshot!(said(talk().asked(0, "one").then(done), one_then_two));
+    insta::assert_snapshot!(mismatch_text(talk().asked(0, "one").then(done), one_then_two));
 }
 
 #[test]
 fn an_end_that_is_another() {
     async fn gives_up(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
-        ctx.run(say("one")).await?;
+        ctx.run(echo("one")).await?;
         Err(WorkflowError::Failed("enough".to_owned()))
     }
     let history = || talk().asked(0, "one").answered(0, "1");
-    insta::assert_snapshot!("good_end_is_bad", said(history().then(Event::RunCompleted { output: Json::null() }), gives_up));
+    insta::assert_snapshot!(
+        "good_end_is_bad",
+        mismatch_text(history().then(Event::RunCompleted { output: Json::null() }), gives_up)
+    );
     let failed = Event::RunFailed { error: "too much".to_owned() };
     insta::assert_snapshot!(
         "bad_end_is_good",
-        said(history().then(failed), async |ctx: WorkflowContext, ()| ctx.run(say("one")).await)
+        mismatch_text(history().then(failed), async |ctx: WorkflowContext, ()| ctx.run(echo("one")).await)
     );
 }
 
 #[test]
 fn a_command_given_up_that_the_history_did_not_give_up() {
-    insta::assert_snapshot!(said(talk().asked(0, "a").asked(1, "b").answered(1, "B").asked(2, "B"), first_of_two));
+    insta::assert_snapshot!(mismatch_text(talk().asked(0, "a").asked(1, "b").answered(1, "B").asked(2, "B"), first_of_two));
 }
 
 #[test]
 fn a_command_not_given_up_that_the_history_gave_up() {
     let given_up = Event::CommandCancelled { command: command(2), target: command(0) };
-    insta::assert_snapshot!(said(talk().asked(0, "a").asked(1, "b").answered(1, "B").then(given_up), both));
+    insta::assert_snapshot!(mismatch_text(talk().asked(0, "a").asked(1, "b").answered(1, "B").then(given_up), both));
 }
 
 #[test]
@@ -149,7 +152,7 @@ fn a_changed_gate() {
         ctx.gate(Gate::new("proceed", "Shall it?")).await.map(|yes| yes.by)
     }
     let gone = Event::GateOpened { command: command(0), gate: "go".to_owned(), text: String::new(), site: old_place() };
-    insta::assert_snapshot!(said(talk().then(gone), gate));
+    insta::assert_snapshot!(mismatch_text(talk().then(gone), gate));
 }
 
 #[test]
@@ -158,7 +161,7 @@ fn a_changed_signal() {
         ctx.signal("window").await
     }
     let other = Event::SignalAwaited { command: command(0), signal: "plan".to_owned(), site: old_place() };
-    insta::assert_snapshot!(said(talk().then(other), signal));
+    insta::assert_snapshot!(mismatch_text(talk().then(other), signal));
 }
 
 #[test]
@@ -167,18 +170,18 @@ fn a_changed_timer() {
         ctx.sleep(Duration::from_secs(60)).await.map(|()| String::new())
     }
     let due_at = Timestamp::from_micros(121_000_000);
-    insta::assert_snapshot!(said(
+    insta::assert_snapshot!(mismatch_text(
         talk().then(Event::TimerStarted { command: command(0), due_at, site: old_place(), why: None }),
         sleep
     ));
 }
 
 async fn holds(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
-    ctx.run(say("one")).await?;
+    ctx.run(echo("one")).await?;
     ctx.hold("pool/worker/paused", "unpause it", &false)?;
-    ctx.run(say("two")).await?;
+    ctx.run(echo("two")).await?;
     ctx.mark_reverted("pool/worker/paused");
-    ctx.run(say("three")).await
+    ctx.run(echo("three")).await
 }
 
 fn held(key: &str, prior: bool) -> Event {
@@ -187,9 +190,9 @@ fn held(key: &str, prior: bool) -> Event {
 
 #[test]
 fn a_changed_hold() {
-    let begun = || talk().asked(0, "one").answered(0, "1");
-    insta::assert_snapshot!("hold_of_another_key", said(begun().then(held("pool/infra/paused", false)), holds));
-    insta::assert_snapshot!("hold_of_another_prior", said(begun().then(held("pool/worker/paused", true)), holds));
+    let started = || talk().asked(0, "one").answered(0, "1");
+    insta::assert_snapshot!("hold_of_another_key", mismatch_text(started().then(held("pool/infra/paused", false)), holds));
+    insta::assert_snapshot!("hold_of_another_prior", mismatch_text(started().then(held("pool/worker/paused", true)), holds));
 }
 
 #[test]
@@ -197,19 +200,19 @@ fn a_change_given_back_elsewhere() {
     let history =
         talk().asked(0, "one").answered(0, "1").then(held("pool/worker/paused", false)).asked(2, "two").answered(2, "2");
     let back = Event::ChangeGivenBack { command: command(3), key: "pool/infra/paused".to_owned() };
-    insta::assert_snapshot!(said(history.then(back), holds));
+    insta::assert_snapshot!(mismatch_text(history.then(back), holds));
 }
 
 #[test]
 fn a_patch_that_is_gone_or_another() {
     let marked = || Event::PatchMarked { command: command(0), patch: "new-word".to_owned() };
-    insta::assert_snapshot!("patch_gone", said(talk().then(marked()), one_then_two));
+    insta::assert_snapshot!("patch_gone", mismatch_text(talk().then(marked()), one_then_two));
     insta::assert_snapshot!(
         "patch_renamed",
-        said(talk().then(marked()).then(marked()), async |ctx: WorkflowContext, ()| {
+        mismatch_text(talk().then(marked()).then(marked()), async |ctx: WorkflowContext, ()| {
             ctx.patched("new-word");
             ctx.patched("newer-word");
-            ctx.run(say("one")).await
+            ctx.run(echo("one")).await
         })
     );
 }
@@ -217,11 +220,11 @@ fn a_patch_that_is_gone_or_another() {
 #[test]
 fn a_wait_for_something_foreign() {
     async fn foreign(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
-        ctx.run(say("one")).await?;
+        ctx.run(echo("one")).await?;
         std::future::pending::<()>().await;
         Ok(String::new())
     }
-    insta::assert_snapshot!(said(talk().asked(0, "one").answered(0, "1"), foreign));
+    insta::assert_snapshot!(mismatch_text(talk().asked(0, "one").answered(0, "1"), foreign));
 }
 
 /// Seen to fail with the second machine left out.
@@ -231,9 +234,9 @@ fn an_order_that_differs_from_replay_to_replay() {
         let words: std::collections::HashMap<u32, String> = (0..64).map(|n| (n, n.to_string())).collect();
         // Several at once: two orders begin with the same word now and then, not with the same eight.
         let first: String = words.values().take(8).map(String::as_str).collect();
-        ctx.run(say(&first)).await
+        ctx.run(echo(&first)).await
     }
-    let message = said(talk(), by_hash);
+    let message = mismatch_text(talk(), by_hash);
     // Which words come first is what differs.
     let steady = |text: &str| text.chars().filter(|c| !c.is_ascii_digit()).collect::<String>();
     insta::assert_snapshot!(steady(&message));
@@ -246,9 +249,9 @@ fn an_end_that_differs_from_replay_to_replay() {
     let counts = move |ctx: WorkflowContext, (): ()| {
         let call = calls.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         async move {
-            ctx.run(say("one")).await?;
+            ctx.run(echo("one")).await?;
             Ok(call.to_string())
         }
     };
-    insta::assert_snapshot!(said(talk().asked(0, "one").answered(0, "1"), counts));
+    insta::assert_snapshot!(mismatch_text(talk().asked(0, "one").answered(0, "1"), counts));
 }

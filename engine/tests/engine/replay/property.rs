@@ -15,7 +15,7 @@ use windlass_engine::{
     WorkflowContext, WorkflowError, WorkflowResult, replay_with,
 };
 
-use crate::replay::support::{Say, say};
+use crate::replay::support::{Echo, echo};
 use crate::support::seeds::seeds;
 
 /// Programs for each seed.
@@ -73,10 +73,10 @@ type Walk = Pin<Box<dyn Future<Output = WorkflowResult<u64>> + Send>>;
 fn walk(ctx: WorkflowContext, node: Node) -> Walk {
     Box::pin(async move {
         match node {
-            Node::Say(word) => ctx.run(say(&word.to_string())).await.map(|word| word.len() as u64),
+            Node::Say(word) => ctx.run(echo(&word.to_string())).await.map(|word| word.len() as u64),
             Node::Draw => {
                 let word = format!("{} {} {}", ctx.now(), ctx.uuid(), ctx.random());
-                ctx.run(say(&word)).await.map(|word| word.len() as u64)
+                ctx.run(echo(&word)).await.map(|word| word.len() as u64)
             }
             Node::Sleep(seconds) => ctx.sleep(Duration::from_secs(seconds.into())).await.map(|()| 1),
             Node::Gate(name) => ctx.gate(Gate::new(format!("gate-{name}"), "?")).await.map(|yes| yes.by.len() as u64),
@@ -127,7 +127,7 @@ fn walk(ctx: WorkflowContext, node: Node) -> Walk {
 }
 
 fn registry() -> Registry {
-    Registry::new().workflow("walk", 1, walk).activity::<Say>(&Arc::new(()))
+    Registry::new().workflow("walk", 1, walk).activity::<Echo>(&Arc::new(()))
 }
 
 /// The program before its patches were written.
@@ -147,12 +147,12 @@ fn unpatched(node: &Node) -> Node {
 }
 
 /// What drives a run: each decision takes the next number, and the plainest when there are none left.
-struct Fate {
+struct Choices {
     choices: std::vec::IntoIter<u16>,
     may_cancel: bool,
 }
 
-impl Fate {
+impl Choices {
     fn below(&mut self, bound: usize) -> usize {
         usize::from(self.choices.next().unwrap_or(0)) % bound
     }
@@ -164,7 +164,7 @@ impl Fate {
 }
 
 /// More events than any program can need; one that makes more does not come to an end.
-const MOST_EVENTS: usize = 1_000;
+const MAX_EVENTS: usize = 1_000;
 
 /// A run from its start to its end, as a worker would record it.
 struct Driven {
@@ -185,16 +185,16 @@ impl Driver<'_> {
         self.history.push(Record { global: seq, run: RunId::from_bytes([3; 16]), seq, at: self.now, event });
     }
 
-    fn drive(mut self, program: &Node, mut fate: Fate) -> Result<Driven, String> {
+    fn drive(mut self, program: &Node, mut choices: Choices) -> Result<Driven, String> {
         let (workflow, build, by) = ("walk".to_owned(), "test".to_owned(), "tester".to_owned());
         let input = Json::of(program).unwrap();
         self.record(Event::RunStarted { workflow, revision: 1, build, input, cluster: None, by });
-        while self.history.len() < MOST_EVENTS {
+        while self.history.len() < MAX_EVENTS {
             let step = self.replayed()?;
-            self.now = self.now.plus(Duration::from_millis(fate.below(40_000) as u64));
+            self.now = self.now.plus(Duration::from_millis(choices.below(40_000) as u64));
             // As after a crash between an answer and what follows from it.
-            if fate.rarely(12) {
-                self.send(&mut fate);
+            if choices.rarely(12) {
+                self.send(&mut choices);
                 continue;
             }
             let asked = step.asked.is_empty();
@@ -204,7 +204,7 @@ impl Driver<'_> {
                 return Ok(Driven { history: self.history, end });
             }
             if asked {
-                self.answer(&step.state.open, &mut fate)?;
+                self.answer(&step.state.open, &mut choices)?;
             }
         }
         Err(format!("it does not come to an end: {:?}", self.history.last()))
@@ -215,12 +215,12 @@ impl Driver<'_> {
     }
 
     /// Something is told from outside that nobody may have asked for.
-    fn send(&mut self, fate: &mut Fate) {
-        let (name, by) = (fate.below(3), "tester".to_owned());
-        let event = match fate.below(5) {
+    fn send(&mut self, choices: &mut Choices) {
+        let (name, by) = (choices.below(3), "tester".to_owned());
+        let event = match choices.below(5) {
             0 => Event::SignalReceived { signal: format!("signal-{name}"), payload: Json::of(&7_u64).unwrap(), by },
             1 => approved(format!("gate-{name}")),
-            2 if fate.may_cancel && !self.cancelled => {
+            2 if choices.may_cancel && !self.cancelled => {
                 self.cancelled = true;
                 Event::CancelRequested { by, reason: None }
             }
@@ -231,14 +231,14 @@ impl Driver<'_> {
     }
 
     /// One of the open commands ends, or comes nearer to it.
-    fn answer(&mut self, open: &std::collections::BTreeMap<CommandId, OpenCommand>, fate: &mut Fate) -> Result<(), String> {
-        let number = fate.below(open.len().max(1));
+    fn answer(&mut self, open: &std::collections::BTreeMap<CommandId, OpenCommand>, choices: &mut Choices) -> Result<(), String> {
+        let number = choices.below(open.len().max(1));
         let Some((command, open)) = open.iter().nth(number) else {
             return Err(format!("nothing is open, and it does not end: {:?}", self.history.last()));
         };
         let (command, by) = (*command, "tester".to_owned());
         let event = match open {
-            OpenCommand::Activity(activity) => self.attempt(command, activity.attempt, fate),
+            OpenCommand::Activity(activity) => self.attempt(command, activity.attempt, choices),
             OpenCommand::Timer { due_at } => {
                 self.now = self.now.max(*due_at);
                 Event::TimerFired { command }
@@ -246,16 +246,16 @@ impl Driver<'_> {
             OpenCommand::Signal { signal } => {
                 Event::SignalReceived { signal: signal.clone(), payload: Json::of(&9_u64).unwrap(), by }
             }
-            OpenCommand::Gate { gate, .. } if fate.rarely(4) => Event::GateRejected { gate: gate.clone(), by, reason: None },
+            OpenCommand::Gate { gate, .. } if choices.rarely(4) => Event::GateRejected { gate: gate.clone(), by, reason: None },
             OpenCommand::Gate { gate, .. } => approved(gate.clone()),
         };
         self.record(event);
         Ok(())
     }
 
-    fn attempt(&self, command: CommandId, attempt: u32, fate: &mut Fate) -> Event {
+    fn attempt(&self, command: CommandId, attempt: u32, choices: &mut Choices) -> Event {
         let error = || ActivityError::permanent("refused", "the world said no");
-        match fate.below(8) {
+        match choices.below(8) {
             1 => Event::ActivityFailed { command, attempt, error: error() },
             2 => Event::ActivityRetryScheduled { command, attempt, error: error(), due_at: self.now },
             3 => {
@@ -282,11 +282,11 @@ fn ending(end: &WorkflowResult<Json>) -> Event {
 fn driven(registry: &Registry, program: &Node, choices: Vec<u16>, may_cancel: bool) -> Result<Driven, TestCaseError> {
     let begins = Timestamp::from_micros(1_800_000_000_000_000);
     let driver = Driver { registry, history: Vec::new(), now: begins, cancelled: false };
-    driver.drive(program, Fate { choices: choices.into_iter(), may_cancel }).map_err(TestCaseError::fail)
+    driver.drive(program, Choices { choices: choices.into_iter(), may_cancel }).map_err(TestCaseError::fail)
 }
 
 /// Each beginning of a history leads to what was recorded next, and the whole to the recorded end.
-fn every_beginning_leads_on(program: &Node, choices: Vec<u16>) -> Result<(), TestCaseError> {
+fn assert_every_prefix_replays(program: &Node, choices: Vec<u16>) -> Result<(), TestCaseError> {
     let registry = registry();
     let Driven { history, end } = driven(&registry, program, choices, true)?;
     for length in 1..=history.len() {
@@ -307,7 +307,7 @@ fn every_beginning_leads_on(program: &Node, choices: Vec<u16>) -> Result<(), Tes
 }
 
 /// A history that the program recorded before it was patched replays with the patches in it.
-fn a_patch_leaves_old_histories_alone(program: &Node, choices: Vec<u16>) -> Result<(), TestCaseError> {
+fn assert_patch_keeps_old_histories(program: &Node, choices: Vec<u16>) -> Result<(), TestCaseError> {
     let registry = registry();
     let Driven { mut history, end } = driven(&registry, &unpatched(program), choices, false)?;
     if let Event::RunStarted { input, .. } = &mut history[0].event {
@@ -319,7 +319,7 @@ fn a_patch_leaves_old_histories_alone(program: &Node, choices: Vec<u16>) -> Resu
     Ok(())
 }
 
-fn hold_for_random_programs(property: fn(&Node, Vec<u16>) -> Result<(), TestCaseError>) {
+fn check_random_programs(property: fn(&Node, Vec<u16>) -> Result<(), TestCaseError>) {
     for seed in seeds(SEEDS) {
         let config = ProptestConfig {
             cases: CASES,
@@ -336,11 +336,11 @@ fn hold_for_random_programs(property: fn(&Node, Vec<u16>) -> Result<(), TestCase
 /// Seen to fail with draws that count from the clock, and with signals forgotten that came before they were asked for.
 #[test]
 fn every_beginning_of_a_history_leads_to_what_was_recorded_next() {
-    hold_for_random_programs(every_beginning_leads_on);
+    check_random_programs(assert_every_prefix_replays);
 }
 
 /// Seen to fail with `ctx.patched` always true.
 #[test]
 fn a_patch_does_not_disturb_what_was_recorded_before_it() {
-    hold_for_random_programs(a_patch_leaves_old_histories_alone);
+    check_random_programs(assert_patch_keeps_old_histories);
 }

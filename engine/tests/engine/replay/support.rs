@@ -6,11 +6,11 @@ use windlass_engine::{
 };
 
 #[derive(Clone, Serialize, Deserialize)]
-pub struct Say {
+pub struct Echo {
     pub word: String,
 }
 
-impl Activity for Say {
+impl Activity for Echo {
     const NAME: ActivityName = ActivityName::new("say");
     const EFFECT: Effect = Effect::Observe;
     type World = ();
@@ -25,8 +25,8 @@ impl Activity for Say {
     }
 }
 
-pub fn say(word: &str) -> Say {
-    Say { word: word.to_owned() }
+pub fn echo(word: &str) -> Echo {
+    Echo { word: word.to_owned() }
 }
 
 /// Builds a history by hand, one event a second.
@@ -52,7 +52,7 @@ impl History {
             command: CommandId(command),
             activity: "say".to_owned(),
             class: Effect::Observe,
-            input: Json::of(&say(word)).unwrap(),
+            input: Json::of(&echo(word)).unwrap(),
             summary: format!("say {word}"),
             site: "old.rs:7".to_owned(),
             approval: None,

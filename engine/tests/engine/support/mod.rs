@@ -38,7 +38,7 @@ pub enum Mode {
 
 /// What the activities of these tests work on.
 #[derive(Default)]
-pub struct World {
+pub struct FakeWorld {
     touched: Mutex<Vec<String>>,
     once: Mutex<Option<Mode>>,
     blind: AtomicBool,
@@ -47,7 +47,7 @@ pub struct World {
     attempts: AtomicU32,
 }
 
-impl World {
+impl FakeWorld {
     pub fn set_once(&self, mode: Mode) {
         self.blind.store(mode == Mode::HangBlind, Ordering::Relaxed);
         *self.once.lock().unwrap() = Some(mode);
@@ -57,11 +57,11 @@ impl World {
         self.quick.store(true, Ordering::Relaxed);
     }
 
-    pub fn darken(&self, dark: bool) {
+    pub fn set_unobservable(&self, dark: bool) {
         self.blind.store(dark, Ordering::Relaxed);
     }
 
-    pub fn fall_silent(&self) {
+    pub fn stop_heartbeats(&self) {
         self.silent.store(true, Ordering::Relaxed);
     }
 
@@ -90,19 +90,19 @@ macro_rules! touching {
         impl Activity for $type {
             const NAME: ActivityName = ActivityName::new($name);
             const EFFECT: Effect = Effect::$effect;
-            type World = World;
+            type World = FakeWorld;
             type Output = u32;
 
             fn summary(&self) -> String {
                 self.0.name.clone()
             }
 
-            async fn run(self, cx: ActivityContext<World>) -> Result<u32, ActivityError> {
+            async fn run(self, cx: ActivityContext<FakeWorld>) -> Result<u32, ActivityError> {
                 act(&self.0, &cx).await
             }
 
-            async fn check_outcome(&self, cx: ActivityContext<World>) -> Result<OutcomeCheck<u32>, ActivityError> {
-                Ok(look(&self.0, &cx))
+            async fn check_outcome(&self, cx: ActivityContext<FakeWorld>) -> Result<OutcomeCheck<u32>, ActivityError> {
+                Ok(check_touch(&self.0, &cx))
             }
 
             fn assumed(&self) -> Option<u32> {
@@ -116,7 +116,7 @@ touching!(DeclareTouch, "declare-touch", Declare);
 touching!(OnceTouch, "once-touch", Once);
 touching!(IrreversibleTouch, "irreversible-touch", Irreversible);
 
-async fn act(touch: &Touch, cx: &ActivityContext<World>) -> Result<u32, ActivityError> {
+async fn act(touch: &Touch, cx: &ActivityContext<FakeWorld>) -> Result<u32, ActivityError> {
     let world = cx.world();
     let mode = world.once.lock().unwrap().take().unwrap_or(touch.mode);
     match mode {
@@ -134,7 +134,7 @@ async fn act(touch: &Touch, cx: &ActivityContext<World>) -> Result<u32, Activity
     }
 }
 
-fn look(touch: &Touch, cx: &ActivityContext<World>) -> OutcomeCheck<u32> {
+fn check_touch(touch: &Touch, cx: &ActivityContext<FakeWorld>) -> OutcomeCheck<u32> {
     let world = cx.world();
     if world.blind.load(Ordering::Relaxed) {
         return OutcomeCheck::CannotTell("the world is dark".to_owned());
@@ -156,14 +156,14 @@ pub struct Wait {
 impl Activity for Wait {
     const NAME: ActivityName = ActivityName::new("wait");
     const EFFECT: Effect = Effect::Observe;
-    type World = World;
+    type World = FakeWorld;
     type Output = u32;
 
     fn summary(&self) -> String {
         format!("wait {} s", self.seconds)
     }
 
-    async fn run(self, cx: ActivityContext<World>) -> Result<u32, ActivityError> {
+    async fn run(self, cx: ActivityContext<FakeWorld>) -> Result<u32, ActivityError> {
         cx.world().attempts.fetch_add(1, Ordering::Relaxed);
         for minute in 0..self.seconds / 60 {
             if cx.world().quick.load(Ordering::Relaxed) {
@@ -184,26 +184,26 @@ pub fn signed(run: RunId, what: Action) -> Request {
 }
 
 /// Everything that a test of the worker needs.
-pub struct Bench {
+pub struct WorkerHarness {
     pub journal: MemoryJournal,
-    pub world: Arc<World>,
+    pub world: Arc<FakeWorld>,
     clock: Arc<dyn Clock>,
-    begun: Timestamp,
+    started: Timestamp,
     registry: Registry,
     crash_at: Option<u64>,
 }
 
-impl Bench {
+impl WorkerHarness {
     pub fn new(workflows: impl FnOnce(Registry) -> Registry) -> Self {
-        let world = Arc::new(World::default());
+        let world = Arc::new(FakeWorld::default());
         let registry = workflows(Registry::new())
             .activity::<DeclareTouch>(&world)
             .activity::<OnceTouch>(&world)
             .activity::<IrreversibleTouch>(&world)
             .activity::<Wait>(&world);
-        let begun = Timestamp::from_micros(1_800_000_000_000_000);
-        let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(begun));
-        Self { journal: MemoryJournal::new(), world, clock, begun, registry, crash_at: None }
+        let started = Timestamp::from_micros(1_800_000_000_000_000);
+        let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(started));
+        Self { journal: MemoryJournal::new(), world, clock, started, registry, crash_at: None }
     }
 
     /// The same journal and world under a build in which one workflow is another function.
@@ -217,7 +217,7 @@ impl Bench {
             journal: self.journal.clone(),
             world: self.world.clone(),
             clock: self.clock.clone(),
-            begun: self.begun,
+            started: self.started,
             registry: self.registry.clone().workflow(name, 1, function),
             crash_at: None,
         }
@@ -266,7 +266,7 @@ impl Bench {
     }
 
     /// Starts a run and tells it more in the same turn of the worker.
-    pub async fn start_and_tell(&self, workflow: &str, more: Vec<Action>) -> RunId {
+    pub async fn start_and_send(&self, workflow: &str, more: Vec<Action>) -> RunId {
         let request = self.start_request(workflow, 6);
         let (run, worker) = (request.run, self.worker(Until::Settled));
         let handle = worker.handle();
@@ -316,11 +316,11 @@ impl Bench {
 
     /// Tells something to a run that no worker drives, then drives it on.
     pub async fn send(&self, run: RunId, what: Action) {
-        self.try_tell(run, what).unwrap();
+        self.try_send(run, what).unwrap();
         self.resume().await;
     }
 
-    pub fn try_tell(&self, run: RunId, what: Action) -> Result<(), Refusal> {
+    pub fn try_send(&self, run: RunId, what: Action) -> Result<(), Refusal> {
         self.record(&Request { run, by: "tester".to_owned(), reason: None, what })
     }
 
@@ -427,7 +427,7 @@ impl Bench {
     }
 
     pub fn elapsed(&self) -> Duration {
-        self.clock.now().since(self.begun)
+        self.clock.now().since(self.started)
     }
 
     pub fn elapsed_days(&self) -> u64 {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use windlass_sim::store::resources;
 use windlass_sim::{ApiService, FrozenCluster, SimClock};
 
-use crate::api::rig::{MERGE, Rig};
+use crate::api::harness::{ApiHarness, MERGE};
 
 const DOCUMENTS: &str = "\
 ---
@@ -46,11 +46,11 @@ fn write(dir: &Path, content: &str) -> Result<std::path::PathBuf> {
     Ok(path)
 }
 
-fn serve(content: &str) -> Result<Rig> {
+fn serve(content: &str) -> Result<ApiHarness> {
     let dir = tempfile::tempdir()?;
     let cluster = FrozenCluster::load(&write(dir.path(), content)?)?;
     let service = cluster.serve(SimClock::new(DateTime::from_timestamp(1_750_000_000, 0).context("an epoch")?, 1.0));
-    Ok(Rig { store: service.store().clone(), service })
+    Ok(ApiHarness { store: service.store().clone(), service })
 }
 
 fn stored(service: &ApiService) -> usize {
@@ -59,17 +59,17 @@ fn stored(service: &ApiService) -> usize {
 
 #[tokio::test]
 async fn the_objects_of_a_file_are_served_as_they_are() -> Result<()> {
-    let rig = serve(DOCUMENTS)?;
-    ensure!(stored(&rig.service) == 4, "no object more");
-    let mut version = rig.get("/apis/config.openshift.io/v1/clusterversions/version").await?.body;
+    let harness = serve(DOCUMENTS)?;
+    ensure!(stored(&harness.service) == 4, "no object more");
+    let mut version = harness.get("/apis/config.openshift.io/v1/clusterversions/version").await?.body;
     let mut written: Value = serde_saphyr::from_multiple::<Value>(DOCUMENTS)?.remove(0);
     for object in [&mut version, &mut written] {
         object["metadata"]["resourceVersion"].take();
     }
     assert_eq!(version, written);
-    assert_eq!(rig.get("/version").await?.body["gitVersion"], "v1.31.5");
-    let pod = rig.get("/api/v1/namespaces/shop/pods/web-1").await?.body;
-    let set = rig.get("/apis/apps/v1/namespaces/shop/replicasets/web").await?.body;
+    assert_eq!(harness.get("/version").await?.body["gitVersion"], "v1.31.5");
+    let pod = harness.get("/api/v1/namespaces/shop/pods/web-1").await?.body;
+    let set = harness.get("/apis/apps/v1/namespaces/shop/replicasets/web").await?.body;
     assert_eq!(pod["metadata"]["ownerReferences"][0]["uid"], set["metadata"]["uid"]);
     ensure!(pod["status"]["phase"] == "Running" && set["metadata"]["uid"].is_string());
     Ok(())
@@ -77,18 +77,18 @@ async fn the_objects_of_a_file_are_served_as_they_are() -> Result<()> {
 
 #[tokio::test]
 async fn a_client_may_play_the_operators() -> Result<()> {
-    let rig = serve(DOCUMENTS)?;
+    let harness = serve(DOCUMENTS)?;
     let version = "/apis/config.openshift.io/v1/clusterversions/version";
     let asked =
-        rig.patch(MERGE, version, &json!({ "spec": { "channel": "stable-4.19" }, "status": { "desired": null } })).await?;
+        harness.patch(MERGE, version, &json!({ "spec": { "channel": "stable-4.19" }, "status": { "desired": null } })).await?;
     ensure!(asked.body["metadata"]["generation"] == 5 && asked.body["status"]["desired"]["version"] == "4.18.3");
     let status = json!({ "status": { "observedGeneration": 5, "desired": { "version": "4.19.1" } } });
-    let played = rig.patch(MERGE, &format!("{version}/status"), &status).await?;
+    let played = harness.patch(MERGE, &format!("{version}/status"), &status).await?;
     ensure!(played.code == 200 && played.body["status"]["desired"]["version"] == "4.19.1");
     ensure!(played.body["metadata"]["generation"] == 5);
     let map = json!({ "metadata": { "name": "more" } });
-    assert_eq!(rig.post("/api/v1/namespaces/shop/configmaps", &map).await?.code, 201, "the namespace has objects");
-    assert_eq!(rig.post("/api/v1/namespaces/bank/configmaps", &map).await?.code, 404);
+    assert_eq!(harness.post("/api/v1/namespaces/shop/configmaps", &map).await?.code, 201, "the namespace has objects");
+    assert_eq!(harness.post("/api/v1/namespaces/bank/configmaps", &map).await?.code, 404);
     Ok(())
 }
 
@@ -106,8 +106,8 @@ async fn every_form_of_the_same_objects_is_read() -> Result<()> {
         "apiVersion: v1\nkind: Node\nmetadata: {name: worker-0}\n---\n\n---\n# nothing\n".to_owned(),
     ];
     for form in forms {
-        let rig = serve(&form).with_context(|| form.clone())?;
-        ensure!(stored(&rig.service) == 1 && rig.get("/api/v1/nodes/worker-0").await?.code == 200, "{form}");
+        let harness = serve(&form).with_context(|| form.clone())?;
+        ensure!(stored(&harness.service) == 1 && harness.get("/api/v1/nodes/worker-0").await?.code == 200, "{form}");
     }
     ensure!(stored(&FrozenCluster::default().serve(SimClock::new(DateTime::UNIX_EPOCH, 1.0))) == 0, "without a file, none");
     Ok(())

@@ -15,18 +15,18 @@ use serde_json::json;
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{CLUSTERVERSIONS, CONFIGMAPS, NODES, PODS};
 
-use crate::api::rig::{Rig, config_map, node, pod};
+use crate::api::harness::{ApiHarness, config_map, node, pod};
 
-fn client(rig: &Rig) -> Client {
-    Client::new(rig.service.clone(), "default")
+fn client(harness: &ApiHarness) -> Client {
+    Client::new(harness.service.clone(), "default")
 }
 
 #[tokio::test(start_paused = true)]
 async fn typed_and_dynamic_objects() -> Result<()> {
-    let rig = Rig::new()?;
-    rig.store.create(&NODES, node("n"))?;
-    rig.store.create(&CLUSTERVERSIONS, json!({ "metadata": { "name": "version" }, "spec": { "channel": "eus-4.16" } }))?;
-    let client = client(&rig);
+    let harness = ApiHarness::new()?;
+    harness.store.create(&NODES, node("n"))?;
+    harness.store.create(&CLUSTERVERSIONS, json!({ "metadata": { "name": "version" }, "spec": { "channel": "eus-4.16" } }))?;
+    let client = client(&harness);
     ensure!(client.apiserver_version().await?.git_version.starts_with("v1."));
     let nodes: Api<Node> = Api::all(client.clone());
     nodes.cordon("n").await?;
@@ -48,11 +48,11 @@ async fn typed_and_dynamic_objects() -> Result<()> {
 
 #[tokio::test(start_paused = true)]
 async fn evictions_and_pages() -> Result<()> {
-    let rig = Rig::new()?;
+    let harness = ApiHarness::new()?;
     for n in 0..5 {
-        rig.store.create(&PODS, pod(&format!("p{n}"), "n", true))?;
+        harness.store.create(&PODS, pod(&format!("p{n}"), "n", true))?;
     }
-    let pods: Api<Pod> = Api::namespaced(client(&rig), "x");
+    let pods: Api<Pod> = Api::namespaced(client(&harness), "x");
     let first = pods.list(&ListParams::default().limit(3)).await?;
     let token = first.metadata.continue_.context("more to come")?;
     ensure!(first.items.len() == 3 && pods.list(&ListParams::default().limit(3).continue_token(&token)).await?.items.len() == 2);
@@ -63,33 +63,33 @@ async fn evictions_and_pages() -> Result<()> {
 
 #[tokio::test(start_paused = true)]
 async fn watchers_in_both_styles_see_every_change() -> Result<()> {
-    let rig = Rig::new()?;
-    rig.store.create(&CONFIGMAPS, config_map("a", &json!({})))?;
+    let harness = ApiHarness::new()?;
+    harness.store.create(&CONFIGMAPS, config_map("a", &json!({})))?;
     for config in [watcher::Config::default(), watcher::Config::default().streaming_lists()] {
-        let maps: Api<ConfigMap> = Api::all(client(&rig));
+        let maps: Api<ConfigMap> = Api::all(client(&harness));
         let mut changes = watcher(maps, config).default_backoff().applied_objects().boxed();
         let mut next = async || -> Result<String> {
             let change = tokio::time::timeout(Duration::from_secs(600), changes.try_next()).await?;
             Ok(change?.and_then(|m| m.metadata.name).unwrap_or_default())
         };
         ensure!(next().await? == "a");
-        let name = format!("b{}", rig.store.revision());
-        rig.store.create(&CONFIGMAPS, config_map(&name, &json!({})))?;
+        let name = format!("b{}", harness.store.revision());
+        harness.store.create(&CONFIGMAPS, config_map(&name, &json!({})))?;
         ensure!(next().await? == name);
-        rig.store.compact(0);
-        rig.store.modify(&CONFIGMAPS, Some("x"), "a", |m| m["data"]["seen"] = json!(name))?;
+        harness.store.compact(0);
+        harness.store.modify(&CONFIGMAPS, Some("x"), "a", |m| m["data"]["seen"] = json!(name))?;
         ensure!(next().await? == "a");
-        rig.store.delete(&CONFIGMAPS, Some("x"), &name, &Preconditions::default())?;
+        harness.store.delete(&CONFIGMAPS, Some("x"), &name, &Preconditions::default())?;
     }
     Ok(())
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_plain_watch_ends_with_the_reason() -> Result<()> {
-    let rig = Rig::new()?;
-    rig.store.create(&NODES, node("n"))?;
-    rig.store.compact(0);
-    let nodes: Api<Node> = Api::all(client(&rig));
+    let harness = ApiHarness::new()?;
+    harness.store.create(&NODES, node("n"))?;
+    harness.store.compact(0);
+    let nodes: Api<Node> = Api::all(client(&harness));
     let mut events = nodes.watch(&WatchParams::default(), "1").await?.boxed();
     let event = events.try_next().await?;
     ensure!(matches!(&event, Some(WatchEvent::Error(status)) if status.code == 410), "{event:?}");

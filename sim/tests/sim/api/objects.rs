@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use windlass_sim::store::resources::{CLUSTERVERSIONS, CONFIGMAPS, MACHINECONFIGPOOLS, NODES, PODS};
 
-use crate::api::rig::{APPLY, JSON, MERGE, Rig, STRATEGIC, config_map, node, pod, pool};
+use crate::api::harness::{APPLY, ApiHarness, JSON, MERGE, STRATEGIC, config_map, node, pod, pool};
 
 const MAPS: &str = "/api/v1/namespaces/x/configmaps";
 const POOLS: &str = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools";
@@ -80,37 +80,37 @@ fn other_refusals() -> Vec<Refusal> {
 
 #[tokio::test(start_paused = true)]
 async fn refusals_say_what_a_real_server_says_and_change_nothing() -> Result<()> {
-    let rig = Rig::new()?;
-    rig.store.create(&CONFIGMAPS, config_map("a", &json!({})))?;
-    rig.store.create(&MACHINECONFIGPOOLS, pool("worker"))?;
-    rig.store.create(&CLUSTERVERSIONS, json!({ "metadata": { "name": "version" }, "spec": { "channel": "c" } }))?;
-    rig.store.create(&NODES, node("n"))?;
-    let before = rig.store.revision();
+    let harness = ApiHarness::new()?;
+    harness.store.create(&CONFIGMAPS, config_map("a", &json!({})))?;
+    harness.store.create(&MACHINECONFIGPOOLS, pool("worker"))?;
+    harness.store.create(&CLUSTERVERSIONS, json!({ "metadata": { "name": "version" }, "spec": { "channel": "c" } }))?;
+    harness.store.create(&NODES, node("n"))?;
+    let before = harness.store.revision();
     for (line, media, body, code, reason) in refused_patches().into_iter().chain(other_refusals()) {
-        let answer = rig.send(line, media, Some(&body).filter(|b| !b.is_null())).await?;
+        let answer = harness.send(line, media, Some(&body).filter(|b| !b.is_null())).await?;
         let got = (answer.code, answer.body["reason"].as_str().unwrap_or_default(), answer.body["kind"].as_str());
         ensure!(got == (code, reason, Some("Status")), "{line} {body}: {}", answer.body);
     }
-    ensure!(rig.store.revision() == before, "a refused request changed something");
+    ensure!(harness.store.revision() == before, "a refused request changed something");
     let version = "/apis/config.openshift.io/v1/clusterversions/version";
-    ensure!(rig.patch(MERGE, version, &json!({ "spec": { "desiredUpdate": { "version": "4.17.1" } } })).await?.code == 200);
+    ensure!(harness.patch(MERGE, version, &json!({ "spec": { "desiredUpdate": { "version": "4.17.1" } } })).await?.code == 200);
     Ok(())
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_server_fills_in_what_it_owns() -> Result<()> {
-    let rig = Rig::new()?;
+    let harness = ApiHarness::new()?;
     let mut asked = pool("infra");
     asked["metadata"]["uid"] = json!("mine");
     asked["metadata"]["generation"] = json!(99);
-    let made = rig.post(POOLS, &asked).await?;
+    let made = harness.post(POOLS, &asked).await?;
     ensure!(made.code == 201);
     let meta = &made.body["metadata"];
     ensure!(meta["generation"] == 1 && meta["uid"] != "mine" && meta["creationTimestamp"] == "2025-06-15T15:06:40Z", "{meta}");
     ensure!(made.body["kind"] == "MachineConfigPool" && made.body.get("status").is_none(), "{}", made.body);
     ensure!(made.headers["date"] == "Sun, 15 Jun 2025 15:06:40 GMT", "{:?}", made.headers);
     let generated = json!({ "metadata": { "generateName": "job-" } });
-    let names = [rig.post(MAPS, &generated).await?.body, rig.post(MAPS, &generated).await?.body];
+    let names = [harness.post(MAPS, &generated).await?.body, harness.post(MAPS, &generated).await?.body];
     let [one, two] = names.map(|o| o["metadata"]["name"].as_str().unwrap_or_default().to_owned());
     ensure!(one != two && one.starts_with("job-") && one.len() == 9, "{one} {two}");
     Ok(())
@@ -118,8 +118,8 @@ async fn the_server_fills_in_what_it_owns() -> Result<()> {
 
 #[tokio::test(start_paused = true)]
 async fn generation_counts_changes_of_the_spec_alone() -> Result<()> {
-    let rig = Rig::new()?;
-    rig.store.create(&MACHINECONFIGPOOLS, pool("worker"))?;
+    let harness = ApiHarness::new()?;
+    harness.store.create(&MACHINECONFIGPOOLS, pool("worker"))?;
     let path = format!("{POOLS}/worker");
     let steps: &[(&str, Value, u64, bool)] = &[
         ("", json!({ "metadata": { "labels": { "a": "b" } } }), 1, true),
@@ -130,12 +130,15 @@ async fn generation_counts_changes_of_the_spec_alone() -> Result<()> {
         ("/status", json!({ "metadata": { "labels": { "a": "c" } } }), 2, false),
     ];
     for (part, patch, generation, written) in steps {
-        let before = rig.store.revision();
-        let body = rig.patch(MERGE, &format!("{path}{part}"), patch).await?.body;
+        let before = harness.store.revision();
+        let body = harness.patch(MERGE, &format!("{path}{part}"), patch).await?.body;
         ensure!(body["metadata"]["generation"] == *generation, "{patch}: {body}");
-        ensure!((rig.store.revision() > before) == *written, "{patch}: a write that changes nothing makes no resourceVersion");
+        ensure!(
+            (harness.store.revision() > before) == *written,
+            "{patch}: a write that changes nothing makes no resourceVersion"
+        );
     }
-    let pool = rig.store.get(&MACHINECONFIGPOOLS, None, "worker").context("pool")?;
+    let pool = harness.store.get(&MACHINECONFIGPOOLS, None, "worker").context("pool")?;
     ensure!(
         pool["spec"]["paused"] == true && pool["status"]["machineCount"] == 4 && pool["metadata"]["labels"]["a"] == "b",
         "{pool}"
@@ -145,84 +148,84 @@ async fn generation_counts_changes_of_the_spec_alone() -> Result<()> {
 
 #[tokio::test(start_paused = true)]
 async fn an_update_needs_the_newest_version() -> Result<()> {
-    let rig = Rig::new()?;
+    let harness = ApiHarness::new()?;
     let path = format!("{MAPS}/a");
-    let mut mine = rig.post(MAPS, &config_map("a", &json!({ "n": "1" }))).await?.body;
-    rig.patch(MERGE, &path, &json!({ "data": { "other": "x" } })).await?;
+    let mut mine = harness.post(MAPS, &config_map("a", &json!({ "n": "1" }))).await?.body;
+    harness.patch(MERGE, &path, &json!({ "data": { "other": "x" } })).await?;
     mine["data"]["n"] = json!("2");
-    let late = rig.put(&path, &mine).await?;
+    let late = harness.put(&path, &mine).await?;
     ensure!(late.code == 409 && late.body["reason"] == "Conflict", "{}", late.body);
-    mine["metadata"]["resourceVersion"] = json!(rig.version_of(&CONFIGMAPS, Some("x"), "a")?);
-    let done = rig.put(&path, &mine).await?;
+    mine["metadata"]["resourceVersion"] = json!(harness.version_of(&CONFIGMAPS, Some("x"), "a")?);
+    let done = harness.put(&path, &mine).await?;
     ensure!(done.code == 200 && done.body["data"] == json!({ "n": "2" }), "{}", done.body);
     Ok(())
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_dry_run_changes_nothing() -> Result<()> {
-    let rig = Rig::new()?;
-    rig.store.create(&NODES, node("n"))?;
-    let before = rig.store.revision();
-    ensure!(rig.post(&format!("{MAPS}?dryRun=All"), &config_map("a", &json!({}))).await?.code == 201);
-    let patched = rig.patch(MERGE, "/api/v1/nodes/n?dryRun=All", &json!({ "spec": { "unschedulable": true } })).await?;
+    let harness = ApiHarness::new()?;
+    harness.store.create(&NODES, node("n"))?;
+    let before = harness.store.revision();
+    ensure!(harness.post(&format!("{MAPS}?dryRun=All"), &config_map("a", &json!({}))).await?.code == 201);
+    let patched = harness.patch(MERGE, "/api/v1/nodes/n?dryRun=All", &json!({ "spec": { "unschedulable": true } })).await?;
     ensure!(patched.body["spec"]["unschedulable"] == true);
-    ensure!(rig.delete("/api/v1/nodes/n", &json!({ "dryRun": ["All"] })).await?.code == 200);
-    let applied = rig.patch(APPLY, &format!("{MAPS}/b?fieldManager=m&dryRun=All"), &config_map("b", &json!({}))).await?;
+    ensure!(harness.delete("/api/v1/nodes/n", &json!({ "dryRun": ["All"] })).await?.code == 200);
+    let applied = harness.patch(APPLY, &format!("{MAPS}/b?fieldManager=m&dryRun=All"), &config_map("b", &json!({}))).await?;
     ensure!(applied.code == 201, "{}", applied.body);
-    ensure!(rig.store.revision() == before);
+    ensure!(harness.store.revision() == before);
     Ok(())
 }
 
 #[tokio::test(start_paused = true)]
 async fn finalizers_and_grace_hold_what_is_deleted() -> Result<()> {
-    let rig = Rig::new()?;
-    let ending = rig.store.clone();
+    let harness = ApiHarness::new()?;
+    let ending = harness.store.clone();
     tokio::spawn(async move { ending.end_pods(|_, pod| pod["spec"]["nodeName"] == "dead").await });
     let mut held = config_map("a", &json!({}));
     held["metadata"]["finalizers"] = json!(["windlass/held"]);
-    rig.store.create(&CONFIGMAPS, held)?;
-    let deleted = rig.delete(&format!("{MAPS}/a"), &json!({})).await?;
+    harness.store.create(&CONFIGMAPS, held)?;
+    let deleted = harness.delete(&format!("{MAPS}/a"), &json!({})).await?;
     ensure!(deleted.body["metadata"]["deletionTimestamp"].is_string(), "{}", deleted.body);
-    ensure!(rig.get(&format!("{MAPS}/a")).await?.code == 200);
-    rig.patch(MERGE, &format!("{MAPS}/a"), &json!({ "metadata": { "finalizers": null } })).await?;
-    ensure!(rig.get(&format!("{MAPS}/a")).await?.code == 404);
+    ensure!(harness.get(&format!("{MAPS}/a")).await?.code == 200);
+    harness.patch(MERGE, &format!("{MAPS}/a"), &json!({ "metadata": { "finalizers": null } })).await?;
+    ensure!(harness.get(&format!("{MAPS}/a")).await?.code == 404);
 
     for (name, on) in [("p", "n"), ("q", "dead")] {
-        rig.store.create(&PODS, pod(name, on, true))?;
-        let deleted = rig.delete(&format!("/api/v1/namespaces/x/pods/{name}"), &json!({ "gracePeriodSeconds": 20 })).await?;
+        harness.store.create(&PODS, pod(name, on, true))?;
+        let deleted = harness.delete(&format!("/api/v1/namespaces/x/pods/{name}"), &json!({ "gracePeriodSeconds": 20 })).await?;
         ensure!(deleted.body["metadata"]["deletionTimestamp"] == "2025-06-15T15:07:00Z", "{}", deleted.body);
     }
-    rig.store.clock().sleep(std::time::Duration::from_secs(19)).await;
-    ensure!(rig.store.get(&PODS, Some("x"), "p").is_some(), "the grace period is not over");
-    rig.store.clock().sleep(std::time::Duration::from_secs(2)).await;
-    ensure!(rig.store.get(&PODS, Some("x"), "p").is_none(), "the grace period is over");
-    ensure!(rig.store.get(&PODS, Some("x"), "q").is_some(), "nobody confirms the end of a pod on a dead node");
-    rig.delete("/api/v1/namespaces/x/pods/q?gracePeriodSeconds=0", &json!({})).await?;
-    ensure!(rig.store.get(&PODS, Some("x"), "q").is_none(), "force takes it away");
+    harness.store.clock().sleep(std::time::Duration::from_secs(19)).await;
+    ensure!(harness.store.get(&PODS, Some("x"), "p").is_some(), "the grace period is not over");
+    harness.store.clock().sleep(std::time::Duration::from_secs(2)).await;
+    ensure!(harness.store.get(&PODS, Some("x"), "p").is_none(), "the grace period is over");
+    ensure!(harness.store.get(&PODS, Some("x"), "q").is_some(), "no kubelet confirms the end of a pod on a dead node");
+    harness.delete("/api/v1/namespaces/x/pods/q?gracePeriodSeconds=0", &json!({})).await?;
+    ensure!(harness.store.get(&PODS, Some("x"), "q").is_none(), "force takes it away");
     Ok(())
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_collection_is_deleted_by_selector_and_a_namespace_with_all_that_is_in_it() -> Result<()> {
-    let rig = Rig::new()?;
+    let harness = ApiHarness::new()?;
     for (name, kind) in [("a", "old"), ("b", "old"), ("c", "new")] {
         let mut map = config_map(name, &json!({}));
         map["metadata"]["labels"] = json!({ "kind": kind });
-        rig.store.create(&CONFIGMAPS, map)?;
+        harness.store.create(&CONFIGMAPS, map)?;
     }
-    let gone = rig.delete(&format!("{MAPS}?labelSelector=kind%3Dold"), &json!({})).await?;
+    let gone = harness.delete(&format!("{MAPS}?labelSelector=kind%3Dold"), &json!({})).await?;
     ensure!(gone.body["items"].as_array().map(Vec::len) == Some(2), "{}", gone.body);
-    ensure!(rig.store.list(&CONFIGMAPS).len() == 1);
-    ensure!(rig.delete("/api/v1/namespaces/x", &json!({})).await?.code == 200);
-    ensure!(rig.store.list(&CONFIGMAPS).is_empty() && rig.get("/api/v1/namespaces/x").await?.code == 404);
+    ensure!(harness.store.list(&CONFIGMAPS).len() == 1);
+    ensure!(harness.delete("/api/v1/namespaces/x", &json!({})).await?.code == 200);
+    ensure!(harness.store.list(&CONFIGMAPS).is_empty() && harness.get("/api/v1/namespaces/x").await?.code == 404);
     Ok(())
 }
 
 #[tokio::test(start_paused = true)]
 async fn applies_create_share_and_conflict() -> Result<()> {
-    let rig = Rig::new()?;
+    let harness = ApiHarness::new()?;
     let apply = async |manager: &str, data: Value| {
-        rig.patch(APPLY, &format!("{MAPS}/a?fieldManager={manager}"), &config_map("a", &data)).await
+        harness.patch(APPLY, &format!("{MAPS}/a?fieldManager={manager}"), &config_map("a", &data)).await
     };
     ensure!(apply("one", json!({ "x": "1" })).await?.code == 201);
     ensure!(apply("two", json!({ "y": "1" })).await?.code == 200);
@@ -234,12 +237,12 @@ async fn applies_create_share_and_conflict() -> Result<()> {
     );
     ensure!(conflict.body["details"]["causes"][0]["field"] == ".data.x");
     let forced =
-        rig.patch(APPLY, &format!("{MAPS}/a?fieldManager=two&force=true"), &config_map("a", &json!({ "x": "2" }))).await?;
+        harness.patch(APPLY, &format!("{MAPS}/a?fieldManager=two&force=true"), &config_map("a", &json!({ "x": "2" }))).await?;
     ensure!(forced.body["data"] == json!({ "x": "2" }), "{}", forced.body);
-    let before = rig.store.revision();
+    let before = harness.store.revision();
     apply("two", json!({ "x": "2" })).await?;
-    ensure!(rig.store.revision() == before, "applying the same again writes nothing");
-    let missing = rig
+    ensure!(harness.store.revision() == before, "applying the same again writes nothing");
+    let missing = harness
         .patch(
             APPLY,
             "/api/v1/namespaces/nowhere/configmaps/a?fieldManager=one",
@@ -252,21 +255,22 @@ async fn applies_create_share_and_conflict() -> Result<()> {
 
 #[tokio::test(start_paused = true)]
 async fn scale_changes_the_replicas_of_its_object() -> Result<()> {
-    let rig = Rig::new()?;
+    let harness = ApiHarness::new()?;
     let deployments = "/apis/apps/v1/namespaces/x/deployments";
-    rig.post(
-        deployments,
-        &json!({ "metadata": { "name": "d" }, "spec": { "replicas": 2, "selector": { "matchLabels": { "a": "b" } } } }),
-    )
-    .await?;
-    let scale = rig.get(&format!("{deployments}/d/scale")).await?.body;
+    harness
+        .post(
+            deployments,
+            &json!({ "metadata": { "name": "d" }, "spec": { "replicas": 2, "selector": { "matchLabels": { "a": "b" } } } }),
+        )
+        .await?;
+    let scale = harness.get(&format!("{deployments}/d/scale")).await?.body;
     ensure!(scale["kind"] == "Scale" && scale["spec"]["replicas"] == 2 && scale["status"]["selector"] == "a=b", "{scale}");
     ensure!(
-        rig.patch(MERGE, &format!("{deployments}/d/scale"), &json!({ "spec": { "replicas": 5 } })).await?.body["spec"]["replicas"]
+        harness.patch(MERGE, &format!("{deployments}/d/scale"), &json!({ "spec": { "replicas": 5 } })).await?.body["spec"]["replicas"]
             == 5
     );
-    ensure!(rig.put(&format!("{deployments}/d/scale"), &json!({ "spec": { "replicas": -1 } })).await?.code == 422);
-    let deployment = rig.get(&format!("{deployments}/d")).await?.body;
+    ensure!(harness.put(&format!("{deployments}/d/scale"), &json!({ "spec": { "replicas": -1 } })).await?.code == 422);
+    let deployment = harness.get(&format!("{deployments}/d")).await?.body;
     ensure!(deployment["spec"]["replicas"] == 5 && deployment["metadata"]["generation"] == 2, "{deployment}");
     Ok(())
 }

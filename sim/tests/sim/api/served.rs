@@ -18,7 +18,7 @@ use tokio_rustls::TlsConnector;
 use windlass_sim::store::resources::{CLUSTERVERSIONS, CONFIGMAPS, NODES};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 
-use crate::api::rig::{Rig, node};
+use crate::api::harness::{ApiHarness, node};
 
 async fn nodes(kubeconfig: &Path, token: Option<&str>) -> Result<Api<Node>> {
     let mut kubeconfig = Kubeconfig::read_from(kubeconfig)?;
@@ -43,23 +43,23 @@ async fn code(nodes: &Api<Node>) -> Result<u16> {
     }
 }
 
-fn fault(rig: &Rig, effect: &str) -> Result<()> {
-    rig.service.faults().clear();
+fn fault(harness: &ApiHarness, effect: &str) -> Result<()> {
+    harness.service.faults().clear();
     let script = json!({ "api": [{ "on": { "verbs": ["list"] }, "when": { "times": 3 }, "effect": effect }] });
-    rig.service.faults().add(serde_json::from_value(script)?);
+    harness.service.faults().add(serde_json::from_value(script)?);
     Ok(())
 }
 
 #[tokio::test]
 async fn the_token_decides_until_the_login_ends() -> Result<()> {
-    let rig = Rig::new()?;
-    rig.store.create(&NODES, node("n"))?;
+    let harness = ApiHarness::new()?;
+    harness.store.create(&NODES, node("n"))?;
     let dir = tempfile::tempdir()?;
-    let server = SimServer::start(rig.service.clone(), dir.path(), 0).await?;
+    let server = SimServer::start(harness.service.clone(), dir.path(), 0).await?;
     let ours = nodes(server.kubeconfig(), None).await?;
     ensure!(code(&ours).await? == 200);
     ensure!(code(&nodes(server.kubeconfig(), Some("wrong")).await?).await? == 401);
-    fault(&rig, "expired_token")?;
+    fault(&harness, "expired_token")?;
     ensure!(code(&ours).await? == 401, "the login has ended");
     std::fs::write(dir.path().join("token"), "fresh\n")?;
     ensure!(code(&ours).await? == 401, "the old token stays dead");
@@ -69,20 +69,20 @@ async fn the_token_decides_until_the_login_ends() -> Result<()> {
 
 #[tokio::test]
 async fn connections_break_without_a_reply() -> Result<()> {
-    let rig = Rig::new()?;
-    rig.store.create(&NODES, node("n"))?;
+    let harness = ApiHarness::new()?;
+    harness.store.create(&NODES, node("n"))?;
     let dir = tempfile::tempdir()?;
-    let server = SimServer::start(rig.service.clone(), dir.path(), 0).await?;
+    let server = SimServer::start(harness.service.clone(), dir.path(), 0).await?;
     let ours = nodes(server.kubeconfig(), None).await?;
     ensure!(code(&ours).await? == 200);
     for effect in ["reset_before", "reset_after", "outage"] {
-        fault(&rig, effect)?;
+        fault(&harness, effect)?;
         ensure!(code(&ours).await? == 0, "{effect}");
     }
-    rig.service.faults().clear();
+    harness.service.faults().clear();
     ensure!(code(&ours).await? == 200, "the next connection works");
     drop(server);
-    ensure!(code(&ours).await? == 0, "nobody listens any more");
+    ensure!(code(&ours).await? == 0, "the listener is closed");
     Ok(())
 }
 
@@ -115,7 +115,7 @@ async fn an_update_service_of_the_clusters_own_is_trusted_through_its_configmaps
     let url = server.update_service().context("it has a host of its own")?;
     let version = sim.store().get(&CLUSTERVERSIONS, None, "version").context("there is one")?;
     ensure!(version["spec"]["upstream"] == url.as_str() && !url.contains(&server.address().to_string()));
-    ensure!(updates(&url, "").await.is_err(), "nobody vouches for it");
+    ensure!(updates(&url, "").await.is_err(), "the certificate is not trusted");
     for map in ["default-ingress-cert", "trusted-ca-bundle"] {
         let map = sim.store().get(&CONFIGMAPS, Some("openshift-config-managed"), map).context("it is published")?;
         let reply = updates(&url, map["data"]["ca-bundle.crt"].as_str().unwrap_or_default()).await?;

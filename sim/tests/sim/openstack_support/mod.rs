@@ -25,14 +25,14 @@ pub fn by_password(account: &SimAccount, password: &str) -> Value {
 
 /// An answer.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct CloudResponse {
     pub code: u16,
     pub body: Value,
     pub token: String,
     pub request_id: String,
 }
 
-impl Answer {
+impl CloudResponse {
     /// The type of an error of Neutron's.
     pub fn kind(&self) -> &str {
         self.body["NeutronError"]["type"].as_str().unwrap_or_default()
@@ -46,13 +46,13 @@ impl Answer {
 }
 
 /// Somebody with a token.
-pub struct Cloud {
+pub struct CloudClient {
     service: ApiService,
     pub token: String,
     pub tag: String,
 }
 
-impl Cloud {
+impl CloudClient {
     /// Somebody without one.
     pub fn anonymous(sim: &Sim) -> Self {
         let infra =
@@ -69,28 +69,28 @@ impl Cloud {
         cloud
     }
 
-    pub async fn get(&self, path: &str) -> Answer {
+    pub async fn get(&self, path: &str) -> CloudResponse {
         self.ask(Method::GET, path, Value::Null).await
     }
 
-    pub async fn delete(&self, path: &str) -> Answer {
+    pub async fn delete(&self, path: &str) -> CloudResponse {
         self.ask(Method::DELETE, path, Value::Null).await
     }
 
-    pub async fn put(&self, path: &str, body: Value) -> Answer {
+    pub async fn put(&self, path: &str, body: Value) -> CloudResponse {
         self.ask(Method::PUT, path, body).await
     }
 
-    pub async fn post(&self, path: &str, body: Value) -> Answer {
+    pub async fn post(&self, path: &str, body: Value) -> CloudResponse {
         self.ask(Method::POST, path, body).await
     }
 
-    pub async fn ask(&self, method: Method, path: &str, body: Value) -> Answer {
-        self.try_ask(method, path, body).await.expect("an answer")
+    pub async fn ask(&self, method: Method, path: &str, body: Value) -> CloudResponse {
+        self.try_request(method, path, body).await.expect("an answer")
     }
 
     /// An answer, or none if the connection broke.
-    pub async fn try_ask(&self, method: Method, path: &str, body: Value) -> Option<Answer> {
+    pub async fn try_request(&self, method: Method, path: &str, body: Value) -> Option<CloudResponse> {
         let body = if body.is_null() { String::new() } else { body.to_string() };
         let request = Request::builder()
             .method(method)
@@ -103,6 +103,6 @@ impl Cloud {
         let header = |name: &str| reply.headers().get(name).and_then(|v| v.to_str().ok()).unwrap_or_default().to_owned();
         let (code, token, request_id) = (reply.status().as_u16(), header("x-subject-token"), header("x-openstack-request-id"));
         let bytes = reply.into_body().collect().await.expect("a body").to_bytes();
-        Some(Answer { code, body: serde_json::from_slice(&bytes).unwrap_or(Value::Null), token, request_id })
+        Some(CloudResponse { code, body: serde_json::from_slice(&bytes).unwrap_or(Value::Null), token, request_id })
     }
 }

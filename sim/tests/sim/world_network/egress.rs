@@ -6,7 +6,7 @@ use windlass_sim::store::resources::{EGRESSIPS, HOSTSUBNETS, NETNAMESPACES};
 use windlass_sim::{ClusterShape, Sim};
 
 use crate::world_network::{OVN, SDN, assert_degraded, set_migration, set_type, small};
-use crate::world_support::{pass, start};
+use crate::world_support::{advance_minutes, start};
 
 /// Addresses in NetNamespaces, HostSubnets and EgressIPs.
 fn addresses(sim: &Sim) -> [usize; 3] {
@@ -39,7 +39,7 @@ async fn the_way_back_needs_a_cloud_or_saved_ranges_before_4_16() {
             set_migration(&sim, Some(target)).await;
             set_type(&sim, target).await;
         }
-        pass(&sim, 4).await;
+        advance_minutes(&sim, 4).await;
         assert_eq!(addresses(&sim), [3, hosted, 3], "{installed:?} {version} {platform:?}");
         assert_degraded(&sim, "", "");
     }

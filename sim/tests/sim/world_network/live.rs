@@ -9,13 +9,13 @@ use windlass_sim::snapshot::{KINDS, SnapshotFile};
 use windlass_sim::store::resources::{self, CLUSTEROPERATORS, EGRESSIPS, HOSTSUBNETS};
 
 use crate::world_network::{CONFIG, OVN, SDN, assert_degraded, delete_namespace, network, set_migration, small};
-use crate::world_support::{condition, get, pass, patch, pause, says, start, until};
+use crate::world_support::{advance_minutes, condition, condition_status, get, patch, pause, start, until};
 
 const ANNOTATION: &str = "network.openshift.io/network-type-migration";
 
 async fn request(sim: &Sim, target: &str) {
     patch(sim, CONFIG, json!({ "metadata": { "annotations": { ANNOTATION: "" } }, "spec": { "networkType": target } })).await;
-    pass(sim, 4).await;
+    advance_minutes(sim, 4).await;
 }
 
 fn reason(sim: &Sim, step: &str) -> String {
@@ -43,7 +43,7 @@ async fn each_direction_takes_two_rollouts_and_pods_stay_connected() {
             assert!(rebooted(at_end), "{target}: {:?}", sim.reboot_counts());
             assert_eq!([&EGRESSIPS, &HOSTSUBNETS].map(|kind| sim.store().list(kind).len()), egress);
             assert_eq!(network(&sim)["status"]["clusterNetworkMTU"], mtu);
-            assert_eq!(says(&network(&sim), "NetworkTypeMigrationOriginalCNIPurged"), "Unknown");
+            assert_eq!(condition_status(&network(&sim), "NetworkTypeMigrationOriginalCNIPurged"), "Unknown");
         }
         assert_eq!(ingress(), before);
     }
@@ -75,11 +75,11 @@ async fn a_paused_pool_holds_it_silently_and_a_degraded_one_degrades_the_operato
     let sim = start(small(Sdn, "4.16.21"), vec![blocked]);
     pause(&sim, "worker", true).await;
     request(&sim, OVN).await;
-    pass(&sim, 180).await;
+    advance_minutes(&sim, 180).await;
     assert_eq!(reason(&sim, "MTUReady"), "MachineConfigNotApplied");
     assert_degraded(&sim, "", "");
     pause(&sim, "worker", false).await;
-    pass(&sim, 150).await;
+    advance_minutes(&sim, 150).await;
     assert_eq!(reason(&sim, "MTUReady"), "MachineConfigPoolDegraded");
     assert_degraded(&sim, "NetworkTypeMigrationFailed", "MCP is degraded");
     complete(&sim).await;
@@ -91,7 +91,7 @@ async fn turning_back_midway_is_refused_after_the_rollout() {
     request(&sim, OVN).await;
     until(&sim, 120, "the rollout", |sim| reason(sim, "MTUReady") == "MachineConfigPoolsUpdating").await;
     request(&sim, SDN).await;
-    pass(&sim, 180).await;
+    advance_minutes(&sim, 180).await;
     assert_degraded(&sim, "InvalidOperatorConfig", "after migration has started");
     request(&sim, OVN).await;
     complete(&sim).await;
@@ -102,9 +102,9 @@ async fn the_annotation_stalls_an_offline_switch_since_4_15() {
     for (version, running, why) in [("4.14.40", OVN, ""), ("4.16.21", SDN, "TargetCNINotDeployed")] {
         let sim = start(small(Sdn, version), vec![]);
         set_migration(&sim, Some(OVN)).await;
-        pass(&sim, 180).await;
+        advance_minutes(&sim, 180).await;
         request(&sim, OVN).await;
-        pass(&sim, 30).await;
+        advance_minutes(&sim, 30).await;
         assert_eq!(network(&sim)["status"]["networkType"], running);
         assert_eq!(reason(&sim, "TargetCNIAvailable"), why);
         assert_degraded(&sim, "", "");

@@ -21,7 +21,9 @@ use windlass_sim::store::resources::{
 };
 use windlass_sim::{ClusterShape, Sim};
 
-use crate::world_support::{condition, get, node, pass, patch, pool, rolled_out, says, send, start, until};
+use crate::world_support::{
+    advance_minutes, condition, condition_status, get, node, patch, pool, rolled_out, send, start, until,
+};
 
 const OPERATOR: &str = "/apis/operator.openshift.io/v1/networks/cluster";
 const CONFIG: &str = "/apis/config.openshift.io/v1/networks/cluster";
@@ -37,23 +39,23 @@ fn small(network: CniPlugin, version: &str) -> ClusterShape {
 /// Sets or clears `spec.migration`, and gives the operator a minute.
 async fn set_migration(sim: &Sim, target: Option<&str>) {
     patch(sim, OPERATOR, json!({ "spec": { "migration": target.map(|target| json!({ "networkType": target })) } })).await;
-    pass(sim, 1).await;
+    advance_minutes(sim, 1).await;
 }
 
 async fn set_type(sim: &Sim, plugin: &str) {
     patch(sim, CONFIG, json!({ "spec": { "networkType": plugin } })).await;
-    pass(sim, 1).await;
+    advance_minutes(sim, 1).await;
 }
 
 async fn configure(sim: &Sim, plugin: &str, settings: Value) {
     let key = if plugin == OVN { "ovnKubernetesConfig" } else { "openshiftSDNConfig" };
     patch(sim, OPERATOR, json!({ "spec": { "defaultNetwork": { key: settings } } })).await;
-    pass(sim, 1).await;
+    advance_minutes(sim, 1).await;
 }
 
 async fn delete_namespace(sim: &Sim, plugin: CniPlugin) {
     send(sim, Method::DELETE, &format!("/api/v1/namespaces/{}", plugin.daemon_set().0), None).await;
-    pass(sim, 30).await;
+    advance_minutes(sim, 30).await;
 }
 
 /// Both objects must give this reason for `Degraded`; an empty one means healthy.
@@ -128,29 +130,29 @@ async fn arm_boot(sim: &Sim, node_name: &str, seconds: u32, boot_id: &str) -> wi
 #[tokio::test(start_paused = true)]
 async fn all_nodes_take_the_new_plugin_with_one_reboot_each() {
     let sim = sdn();
-    assert_eq!(says(&get(&sim, &CLUSTEROPERATORS, None, "network"), "Degraded"), "False");
+    assert_eq!(condition_status(&get(&sim, &CLUSTEROPERATORS, None, "network"), "Degraded"), "False");
     prepare(&sim).await;
     let nodes: Vec<String> = sim.reboot_counts().into_keys().collect();
     assert!(sim.reboot_counts().values().all(|times| *times == 1), "each node reboots once to be prepared");
     switch(&sim).await;
-    pass(&sim, 5).await;
+    advance_minutes(&sim, 5).await;
     let ingress = get(&sim, &CLUSTEROPERATORS, None, "ingress");
     assert_eq!(condition(&ingress, "Available").1, "Unreachable", "nodes still run the old plugin");
     for node in &nodes {
-        let told = arm(&sim, node, if node.starts_with("master") { 240 } else { 60 }).await;
-        assert_eq!(told.code, 0, "{}", String::from_utf8_lossy(&told.stderr));
+        let reported = arm(&sim, node, if node.starts_with("master") { 240 } else { 60 }).await;
+        assert_eq!(reported.code, 0, "{}", String::from_utf8_lossy(&reported.stderr));
         assert_ne!(arm(&sim, node, 60).await.code, 0, "a unit of this name is there");
     }
     until(&sim, 30, "the outage", |sim| !sim.ledger().api_outages.is_empty()).await;
     assert!(!answers(&sim).await);
     until(&sim, 60, "two reboots each", |sim| sim.reboot_counts().values().all(|times| *times == 2)).await;
-    until(&sim, 60, "health", |sim| says(&get(sim, &CLUSTEROPERATORS, None, "ingress"), "Available") == "True").await;
-    assert!(answers(&sim).await && nodes.iter().all(|name| says(&node(&sim, name), "Ready") == "True"));
+    until(&sim, 60, "health", |sim| condition_status(&get(sim, &CLUSTEROPERATORS, None, "ingress"), "Available") == "True").await;
+    assert!(answers(&sim).await && nodes.iter().all(|name| condition_status(&node(&sim, name), "Ready") == "True"));
     assert!(sim.store().get(&DAEMONSETS, Some("openshift-sdn"), "sdn").is_none());
     assert!(sim.store().get(&NAMESPACES, None, "openshift-sdn").is_some(), "the namespace is left to the administrator");
     let ovn = get(&sim, &DAEMONSETS, Some("openshift-ovn-kubernetes"), "ovnkube-node");
     assert_eq!(ovn["status"]["numberReady"], nodes.len());
-    pass(&sim, 24 * 60).await;
+    advance_minutes(&sim, 24 * 60).await;
     assert!(sim.reboot_counts().values().all(|times| *times == 2), "nothing reboots once more");
 }
 
@@ -164,7 +166,7 @@ async fn a_pod_that_starts_on_the_old_plugin_comes_up_after_the_reboot() {
     let evicted = pods().next().expect("there is a shop")["metadata"]["name"].as_str().expect("a name").to_owned();
     let gone = sim.store().delete(&PODS, Some("shop-0"), &evicted, &Preconditions::default());
     assert!(gone.is_ok(), "{gone:?}");
-    pass(&sim, 30).await;
+    advance_minutes(&sim, 30).await;
     let waiting = || pods().filter(|pod| pod["status"]["phase"] == "Pending").count();
     assert_eq!(waiting(), 1, "its successor finds no network");
     for node in sim.reboot_counts().into_keys().filter(|node| !node.starts_with("master")) {
@@ -201,7 +203,7 @@ async fn a_unit_ends_no_boot_but_the_one_it_names() {
     let active =
         on_host(&sim, "worker-0", &["systemctl", "show", "--property=ActiveState", "--value", "test-reboot.timer"]).await;
     assert_eq!(active.stdout, b"inactive\n", "transient units do not outlive a boot");
-    pass(&sim, 60).await;
+    advance_minutes(&sim, 60).await;
     assert_eq!((sim.reboot_counts()["worker-0"], sim.reboot_counts()["worker-1"]), (1, 0));
 }
 
@@ -227,7 +229,7 @@ async fn a_node_that_was_not_prepared_comes_back_without_a_network() {
     switch(&sim).await;
     arm(&sim, "infra-0", 60).await;
     until(&sim, 60, "the reboot", |sim| sim.reboot_counts()["infra-0"] == 1).await;
-    pass(&sim, 60).await;
+    advance_minutes(&sim, 60).await;
     let (status, _, message) = condition(&node(&sim, "infra-0"), "Ready");
     assert_eq!(status, "False");
     assert!(message.contains("NetworkPluginNotReady"), "{message}");
@@ -237,12 +239,13 @@ async fn a_node_that_was_not_prepared_comes_back_without_a_network() {
 async fn unsafe_wishes_degrade_the_operator_and_change_nothing() {
     let sim = sdn();
     patch(&sim, CONFIG, json!({ "spec": { "networkType": OVN } })).await;
-    pass(&sim, 30).await;
+    advance_minutes(&sim, 30).await;
     let (status, reason, message) = condition(&get(&sim, &CLUSTEROPERATORS, None, "network"), "Degraded");
     assert_eq!((status.as_str(), reason.as_str()), ("True", "InvalidOperatorConfig"));
     assert!(message.contains("cannot change default network type when not doing migration"), "{message}");
     assert_eq!(network(&sim)["status"]["networkType"], "OpenShiftSDN");
     patch(&sim, CONFIG, json!({ "spec": { "networkType": "OpenShiftSDN" } })).await;
-    until(&sim, 5, "the operator", |sim| says(&get(sim, &CLUSTEROPERATORS, None, "network"), "Degraded") == "False").await;
+    until(&sim, 5, "the operator", |sim| condition_status(&get(sim, &CLUSTEROPERATORS, None, "network"), "Degraded") == "False")
+        .await;
     assert!(sim.ledger().api_outages.is_empty() && sim.clock().now() - sim.clock().epoch() < TimeDelta::hours(2));
 }

@@ -5,7 +5,7 @@ use windlass_sim::shape::CniPlugin::{Ovn, Sdn};
 use windlass_sim::store::resources::CLUSTEROPERATORS;
 
 use crate::world_network::{SDN, arm, delete_namespace, set_migration, set_type, small};
-use crate::world_support::{condition, get, node, pass, pause, says, start};
+use crate::world_support::{advance_minutes, condition, condition_status, get, node, pause, start};
 
 #[tokio::test(start_paused = true)]
 async fn preparing_nodes_first_takes_their_network_and_stalls_the_pools() {
@@ -13,10 +13,10 @@ async fn preparing_nodes_first_takes_their_network_and_stalls_the_pools() {
     let baseline = ClusterBaseline::of(&sim);
     for target in [Some(SDN), None] {
         set_migration(&sim, target).await;
-        pass(&sim, 180).await;
+        advance_minutes(&sim, 180).await;
         let lost = sim.ledger().boots_without_bridge;
         assert_eq!((lost.len(), sim.ledger().reboots.len()), (2, 2), "one node of each pool");
-        assert!(lost.iter().all(|name| says(&node(&sim, name), "Ready") == "False"));
+        assert!(lost.iter().all(|name| condition_status(&node(&sim, name), "Ready") == "False"));
     }
     assert!(format!("{:?}", baseline.check_migration(&sim, Sdn)).contains("booted without br-ex"));
 }
@@ -32,16 +32,16 @@ async fn the_vendors_order_keeps_the_invariants() {
         }
         set_migration(&sim, Some(SDN)).await;
         set_type(&sim, SDN).await;
-        pass(&sim, 10).await;
+        advance_minutes(&sim, 10).await;
         for name in sim.reboot_counts().keys() {
             arm(&sim, name, 60).await;
         }
-        pass(&sim, 60).await;
+        advance_minutes(&sim, 60).await;
         assert_eq!(machine_config().1, "RequiredPoolsFailed");
         for pool in ["master", "worker"] {
             pause(&sim, pool, false).await;
         }
-        pass(&sim, 180).await;
+        advance_minutes(&sim, 180).await;
         set_migration(&sim, None).await;
         delete_namespace(&sim, Ovn).await;
         assert_eq!(baseline.check_migration(&sim, Sdn), [], "{version}");

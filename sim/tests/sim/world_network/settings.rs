@@ -4,7 +4,7 @@ use serde_json::json;
 use windlass_sim::shape::CniPlugin::{Ovn, Sdn};
 
 use crate::world_network::{CONFIG, OVN, SDN, assert_degraded, configure, network, set_migration, set_type, small};
-use crate::world_support::{pass, patch, start};
+use crate::world_support::{advance_minutes, patch, start};
 
 #[tokio::test(start_paused = true)]
 async fn the_targets_settings_are_refused_only_at_the_switch() {
@@ -61,7 +61,7 @@ async fn unsafe_changes_and_invalid_ranges_have_their_own_reasons() {
         ("10.128.0.0/16", "InvalidClusterConfig", "overlap"),
     ] {
         patch(&sim, CONFIG, json!({ "spec": { "serviceNetwork": [range] } })).await;
-        pass(&sim, 1).await;
+        advance_minutes(&sim, 1).await;
         assert_degraded(&sim, reason, why);
     }
 }

@@ -106,7 +106,7 @@ pub async fn prepare(sim: &Sim) {
     for name in ["infra", "worker"] {
         pause(sim, name, true).await;
     }
-    pass(sim, 1).await;
+    advance_minutes(sim, 1).await;
 }
 
 /// Asks for an update and waits until the control plane has it.
@@ -141,7 +141,7 @@ pub fn condition(object: &Value, kind: &str) -> (String, String, String) {
 }
 
 /// The status of a condition.
-pub fn says(object: &Value, kind: &str) -> String {
+pub fn condition_status(object: &Value, kind: &str) -> String {
     condition(object, kind).0
 }
 
@@ -167,7 +167,7 @@ pub async fn until(sim: &Sim, limit_minutes: i64, what: &str, done: impl Fn(&Sim
 }
 
 /// Lets virtual minutes pass.
-pub async fn pass(sim: &Sim, minutes: u64) {
+pub async fn advance_minutes(sim: &Sim, minutes: u64) {
     sim.clock().sleep(Duration::from_secs(minutes * 60)).await;
 }
 
@@ -180,5 +180,6 @@ pub fn completed(sim: &Sim, version_text: &str) -> bool {
 /// Whether a pool has rolled out what it rendered.
 pub fn rolled_out(sim: &Sim, name: &str) -> bool {
     let pool = pool(sim, name);
-    pool["spec"]["configuration"]["name"] == pool["status"]["configuration"]["name"] && says(&pool, "Updated") == "True"
+    pool["spec"]["configuration"]["name"] == pool["status"]["configuration"]["name"]
+        && condition_status(&pool, "Updated") == "True"
 }

@@ -1,5 +1,5 @@
 //! Records in the cluster itself: what gets there, what is read back, and whatever somebody does to the Secrets.
 
-mod rig;
+mod harness;
 mod secrets;
 mod storm;

@@ -11,7 +11,7 @@ use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::{FaultScript, Rng};
 use windlass_tests::seeds;
 
-use crate::cluster_mirror::rig::{Scene, new, run};
+use crate::cluster_mirror::harness::{Harness, new, run};
 
 /// Whatever happens to calls, nothing is doubled, lost or claimed too early. Seen to fail with errors of a put swallowed, and with
 /// chunks that do not count left in the way.
@@ -23,7 +23,7 @@ async fn conflicts_and_lost_answers_neither_double_nor_lose_a_record() {
 }
 
 async fn storm(seed: u64) {
-    let (scene, dir, mut rng) = (Scene::new().await, tempfile::tempdir().expect("a folder"), Rng::new(seed));
+    let (harness, dir, mut rng) = (Harness::new().await, tempfile::tempdir().expect("a folder"), Rng::new(seed));
     let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from_micros(1_800_000_000_000_000)));
     let mut journal = DiskJournal::open(dir.path(), &clock, JournalOptions::default()).expect("it opens");
     let effects = [
@@ -38,9 +38,10 @@ async fn storm(seed: u64) {
         when: FaultTrigger { probability: Some(0.06), ..FaultTrigger::default() },
         effect,
     });
-    scene.sim.faults().add(FaultScript { api: faults.to_vec() });
-    let ours = Selection::OfCluster(scene.cluster.id().to_string());
-    let follower = Follower::new(journal.tail(), Box::new(scene.mirror()), ours, &ReplicaState::default(), clock).required(true);
+    harness.sim.faults().add(FaultScript { api: faults.to_vec() });
+    let ours = Selection::OfCluster(harness.cluster.id().to_string());
+    let follower =
+        Follower::new(journal.tail(), Box::new(harness.mirror()), ours, &ReplicaState::default(), clock).required(true);
     let (mut watch, following) = (follower.watch(), tokio::spawn(follower.run()));
     let mut seqs = [0_u64; 3];
     for _ in 0..40 {
@@ -59,16 +60,16 @@ async fn storm(seed: u64) {
         // What is claimed now is there when one looks later.
         let claims: Vec<(RunId, u64, u64)> =
             runs.map(|(run, last)| (run, last, (0..=last).rev().find(|seq| watch.holds(run, *seq)).unwrap_or(0))).collect();
-        scene.sim.faults().clear();
-        let there = read_cluster(&scene.cluster).await.expect("it is readable at every moment");
+        harness.sim.faults().clear();
+        let there = read_cluster(&harness.cluster).await.expect("it is readable at every moment");
         let there = there.first().map(|copy| copy.open.clone()).unwrap_or_default();
-        scene.sim.faults().add(FaultScript { api: faults.to_vec() });
+        harness.sim.faults().add(FaultScript { api: faults.to_vec() });
         for (run, last, claimed) in claims {
             let held = there.get(&run).map_or(0, Vec::len) as u64;
             assert!(claimed <= held && held <= last, "seed {seed}: {claimed} claimed, {held} there of {last}");
         }
     }
-    scene.sim.faults().clear();
+    harness.sim.faults().clear();
     let last: u64 = seqs.iter().sum();
     let all = tokio::time::timeout(Duration::from_secs(3_600), async {
         while watch.state().held_to < last {
@@ -78,7 +79,7 @@ async fn storm(seed: u64) {
     all.await.expect("it has everything in the end");
     Box::new(journal).close().expect("it closes");
     tokio::time::timeout(Duration::from_secs(3_600), following).await.expect("it ends").expect("no panic");
-    let copy = scene.copy().await;
+    let copy = harness.copy().await;
     let lengths: Vec<u64> = copy.open.values().map(|records| records.len() as u64).collect();
     assert_eq!((lengths, copy.required), (seqs.into_iter().filter(|last| *last > 0).collect(), true), "seed {seed}");
 }

@@ -7,8 +7,8 @@ use windlass_sim::kube_ovn::KubeOvn;
 pub(crate) struct Case {
     pub(crate) hazard: u8,
     pub(crate) change: Change,
-    pub(crate) shows: Shows,
-    pub(crate) comes: Comes,
+    pub(crate) shows: Onset,
+    pub(crate) comes: Expected,
 }
 
 /// What is asked for.
@@ -28,16 +28,16 @@ pub(crate) enum Change {
 
 /// When the hazard shows.
 #[derive(Clone, Copy)]
-pub(crate) enum Shows {
+pub(crate) enum Onset {
     /// As its own scenario has it; the run begins so many minutes after the cluster.
     AfterMinutes(u64),
     /// Right before the nth attempt of an activity, on a cluster that was well.
-    Before(&'static str, usize, Trouble),
+    Before(&'static str, usize, MemberFault),
 }
 
 /// What happens to the members, and for how many minutes; for good if none.
 #[derive(Clone, Copy)]
-pub(crate) struct Trouble {
+pub(crate) struct MemberFault {
     pub(crate) nodes: &'static [&'static str],
     pub(crate) what: fn(&KubeOvn, &str, bool),
     pub(crate) minutes: Option<u64>,
@@ -45,7 +45,7 @@ pub(crate) struct Trouble {
 
 /// What comes of it. Every part stands in one text.
 #[derive(Clone, Copy)]
-pub(crate) enum Comes {
+pub(crate) enum Expected {
     /// The plan names it as a blocker; the run that begins all the same says it, and ends before its first change.
     Refused(&'static [&'static str]),
     /// The run stops before its first change, at what only it looks at.
@@ -63,33 +63,33 @@ pub(crate) enum Comes {
 }
 
 use Change::{Add, Remove, RemoveAt, Replace, ReplaceMovingStale};
-use Comes::{Asks, Ends, Parks, Passes, Refused, Stopped, Waits};
-use Shows::{AfterMinutes, Before as Right};
+use Expected::{Asks, Ends, Parks, Passes, Refused, Stopped, Waits};
+use Onset::{AfterMinutes, Before as Right};
 
 const MEMBERS: &[&str] = &["control-plane-0", "control-plane-1", "control-plane-2"];
 const SECOND: &[&str] = &["control-plane-1"];
 const LAST: &[&str] = &["control-plane-2"];
 
-fn cut(nodes: &'static [&'static str], minutes: Option<u64>) -> Trouble {
-    Trouble { nodes, what: |ovn, node, on| ovn.cut(node, on), minutes }
+fn cut(nodes: &'static [&'static str], minutes: Option<u64>) -> MemberFault {
+    MemberFault { nodes, what: |ovn, node, on| ovn.cut(node, on), minutes }
 }
 
-fn stands_still(nodes: &'static [&'static str], minutes: Option<u64>) -> Trouble {
-    Trouble { nodes, what: |ovn, node, on| ovn.suspend(node, on), minutes }
+fn stands_still(nodes: &'static [&'static str], minutes: Option<u64>) -> MemberFault {
+    MemberFault { nodes, what: |ovn, node, on| ovn.suspend(node, on), minutes }
 }
 
-fn hangs(nodes: &'static [&'static str], minutes: Option<u64>) -> Trouble {
-    Trouble { nodes, what: |ovn, node, on| ovn.hang(node, on), minutes }
+fn hangs(nodes: &'static [&'static str], minutes: Option<u64>) -> MemberFault {
+    MemberFault { nodes, what: |ovn, node, on| ovn.hang(node, on), minutes }
 }
 
 /// Another actor took it out and in.
-fn rejoins(nodes: &'static [&'static str]) -> Trouble {
+fn rejoins(nodes: &'static [&'static str]) -> MemberFault {
     let what = |ovn: &KubeOvn, node: &str, on: bool| {
         if on {
             ovn.rejoin(node);
         }
     };
-    Trouble { nodes, what, minutes: None }
+    MemberFault { nodes, what, minutes: None }
 }
 
 const DELETES: &[&str] = &[
@@ -102,7 +102,7 @@ pub(crate) fn cases() -> Vec<Case> {
     from_the_start().into_iter().chain(in_the_middle()).collect()
 }
 
-fn case(hazard: u8, change: Change, shows: Shows, comes: Comes) -> Case {
+fn case(hazard: u8, change: Change, shows: Onset, comes: Expected) -> Case {
     Case { hazard, change, shows, comes }
 }
 

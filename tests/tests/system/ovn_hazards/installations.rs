@@ -9,9 +9,9 @@ use windlass_sim::kube_ovn::{InstallerShape, KubeOvn, KubeOvnShape, MemberSelect
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{DEPLOYMENTS, NODES};
 use windlass_sim::{ClusterShape, Scenario, Sim};
+use windlass_tests::ovn_harness::OvnHarness;
 use windlass_tests::real::watch_quorum;
-use windlass_tests::scene::Scene;
-use windlass_tests::{Ending, Stage};
+use windlass_tests::{RunOutcome, TestCluster};
 
 const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 const ROLE: &str = "kube-ovn/role=master";
@@ -23,37 +23,39 @@ fn selected_by(label: &str, selection: MemberSelection) -> KubeOvnShape {
     KubeOvnShape { label: label.to_owned(), selection: Some(selection), monitor_member: 2, ..KubeOvnShape::default() }
 }
 
-async fn cluster(workflow: &'static str, kube_ovn: KubeOvnShape) -> Stage {
+async fn cluster(workflow: &'static str, kube_ovn: KubeOvnShape) -> TestCluster {
     let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() }.with_nodes("3+2").expect("a shape");
-    let stage = Stage::new(workflow, shape, Scenario::calm());
+    let test_cluster = TestCluster::new(workflow, shape, Scenario::calm());
     settle().await;
-    stage
+    test_cluster
 }
 
 async fn settle() {
     tokio::time::sleep(Duration::from_secs(600)).await;
 }
 
-fn ovn(stage: &Stage) -> &KubeOvn {
-    stage.sim.kube_ovn().expect("a Kube-OVN cluster")
+fn ovn(test_cluster: &TestCluster) -> &KubeOvn {
+    test_cluster.sim.kube_ovn().expect("a Kube-OVN cluster")
 }
 
 fn exchange(add_first: bool) -> Value {
     json!({"node": "control-plane-2", "with": "worker-0", "add_first": add_first})
 }
 
-async fn start(stage: &Stage, input: &Value, gates: &[&str]) {
+async fn start(test_cluster: &TestCluster, input: &Value, gates: &[&str]) {
     let gates: Vec<String> = gates.iter().map(|gate| (*gate).to_owned()).collect();
-    stage.start(input, &gates, None, None).await.expect("the stage works");
+    test_cluster.start(input, &gates, None, None).await.expect("the stage works");
 }
 
 /// The output of a run that left everything healthy, the monitor on a member included.
-async fn completed(stage: &Stage) -> String {
-    assert_eq!(stage.ending(), Ending::Completed, "{}", stage.last_failure());
+async fn completed(test_cluster: &TestCluster) -> String {
+    assert_eq!(test_cluster.ending(), RunOutcome::Completed, "{}", test_cluster.last_failure());
     settle().await;
-    assert_eq!(ovn(stage).violations().await, Vec::<String>::new());
-    assert_eq!(ovn(stage).eligible_nodes(), ovn(stage).central_nodes());
-    let Some(RunEnd::Completed(output)) = stage.state().and_then(|state| state.ended) else { unreachable!("it completed") };
+    assert_eq!(ovn(test_cluster).violations().await, Vec::<String>::new());
+    assert_eq!(ovn(test_cluster).eligible_nodes(), ovn(test_cluster).central_nodes());
+    let Some(RunEnd::Completed(output)) = test_cluster.state().and_then(|state| state.ended) else {
+        unreachable!("it completed")
+    };
     output.to_value().to_string()
 }
 
@@ -63,8 +65,8 @@ async fn set_in_template(sim: &Sim, field: &str, value: Value) {
     settle().await;
 }
 
-fn label(stage: &Stage, node: &str, key: &str, value: &str) {
-    stage.sim.store().modify(&NODES, None, node, |node| node["metadata"]["labels"][key] = json!(value)).expect("the node");
+fn label(test_cluster: &TestCluster, node: &str, key: &str, value: &str) {
+    test_cluster.sim.store().modify(&NODES, None, node, |node| node["metadata"]["labels"][key] = json!(value)).expect("the node");
 }
 
 /// upstream: central-node-selection
@@ -77,19 +79,24 @@ async fn members_are_exchanged_without_touching_other_labels() {
         ("example.com/ovn=db", MemberSelection::Both),
     ] {
         for add_first in [false, true] {
-            let stage = cluster(REPLACE, selected_by(label, selection)).await;
+            let test_cluster = cluster(REPLACE, selected_by(label, selection)).await;
             let other_labels = || {
                 ["control-plane-2", "worker-0"].map(|node| {
-                    let mut labels = stage.sim.store().get(&NODES, None, node).expect("the node")["metadata"]["labels"].clone();
+                    let mut labels =
+                        test_cluster.sim.store().get(&NODES, None, node).expect("the node")["metadata"]["labels"].clone();
                     labels.as_object_mut().expect("labels").retain(|key, _| !key.starts_with("kube-ovn/"));
                     labels
                 })
             };
             let before = other_labels();
             let gates: &[&str] = if label.starts_with("kube-ovn/") { &[KICK] } else { &[SWITCH, KICK] };
-            let ((), lapses) =
-                watch_quorum(ovn(&stage), Duration::from_secs(2), Box::pin(start(&stage, &exchange(add_first), gates))).await;
-            completed(&stage).await;
+            let ((), lapses) = watch_quorum(
+                ovn(&test_cluster),
+                Duration::from_secs(2),
+                Box::pin(start(&test_cluster, &exchange(add_first), gates)),
+            )
+            .await;
+            completed(&test_cluster).await;
             assert_eq!(other_labels(), before, "{label}");
             // Only the vendor's order restarts a raft of two.
             assert_eq!(lapses.is_empty(), add_first, "{label}: {lapses:?}");
@@ -102,111 +109,117 @@ async fn members_are_exchanged_without_touching_other_labels() {
 #[tokio::test(start_paused = true)]
 async fn a_switch_is_announced_and_approved_before_any_change() {
     for (installer, value) in [(InstallerShape::Chart, "MASTER_NODES_LABEL"), (InstallerShape::ChartV2, "masterNodesLabels")] {
-        let stage = cluster(REPLACE, KubeOvnShape { installer, ..selected_by(CONTROL_PLANE, MemberSelection::Affinity) }).await;
-        let warnings = stage.plan(&exchange(false)).await.expect("a plan").warnings.join("\n");
-        start(&stage, &exchange(false), &[KICK]).await;
-        assert_eq!((stage.ending(), stage.changes()), (Ending::AtGates(vec![SWITCH.to_owned()]), Vec::new()));
-        for text in [warnings, stage.question(SWITCH)] {
+        let test_cluster =
+            cluster(REPLACE, KubeOvnShape { installer, ..selected_by(CONTROL_PLANE, MemberSelection::Affinity) }).await;
+        let warnings = test_cluster.plan(&exchange(false)).await.expect("a plan").warnings.join("\n");
+        start(&test_cluster, &exchange(false), &[KICK]).await;
+        assert_eq!((test_cluster.ending(), test_cluster.changes()), (RunOutcome::AtGates(vec![SWITCH.to_owned()]), Vec::new()));
+        for text in [warnings, test_cluster.gate_text(SWITCH)] {
             assert!([CONTROL_PLANE, value, "172.18.0.3,172.18.0.4,172.18.0.6"].iter().all(|part| text.contains(part)), "{text}");
         }
-        stage.approve(SWITCH).await.expect("it goes on");
-        let output = completed(&stage).await;
+        test_cluster.approve(SWITCH).await.expect("it goes on");
+        let output = completed(&test_cluster).await;
         assert!(output.contains(value) && output.contains("kubectl delete node control-plane-2"), "{output}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_selector_that_already_fits_is_kept() {
-    let stage = cluster("ovn-central-remove", selected_by(CONTROL_PLANE, MemberSelection::Selector)).await;
-    stage.sim.store().delete(&NODES, None, "control-plane-2", &Preconditions::default()).expect("the node");
+    let test_cluster = cluster("ovn-central-remove", selected_by(CONTROL_PLANE, MemberSelection::Selector)).await;
+    test_cluster.sim.store().delete(&NODES, None, "control-plane-2", &Preconditions::default()).expect("the node");
     settle().await;
-    start(&stage, &json!({"node": "172.18.0.5"}), &["kick-172.18.0.5"]).await;
-    completed(&stage).await;
-    let stage = stage.next_run("ovn-central-add");
-    label(&stage, "worker-0", CONTROL_PLANE, "");
-    start(&stage, &json!({"node": "worker-0"}), &[]).await;
-    completed(&stage).await;
-    assert!(!stage.changes().iter().any(|change| change.contains("/nodes/") || change.contains("nodeSelector")));
+    start(&test_cluster, &json!({"node": "172.18.0.5"}), &["kick-172.18.0.5"]).await;
+    completed(&test_cluster).await;
+    let test_cluster = test_cluster.next_run("ovn-central-add");
+    label(&test_cluster, "worker-0", CONTROL_PLANE, "");
+    start(&test_cluster, &json!({"node": "worker-0"}), &[]).await;
+    completed(&test_cluster).await;
+    assert!(!test_cluster.changes().iter().any(|change| change.contains("/nodes/") || change.contains("nodeSelector")));
 }
 
 /// Catches: the replacement of the deleted pod lands on a spare node and outlives a member's pod.
 #[tokio::test(start_paused = true)]
 async fn a_hung_member_is_replaced_where_spare_nodes_are_eligible() {
-    let stage = cluster(REPLACE, selected_by(CONTROL_PLANE, MemberSelection::Selector)).await;
-    label(&stage, "worker-1", CONTROL_PLANE, "");
-    ovn(&stage).suspend("control-plane-2", true);
+    let test_cluster = cluster(REPLACE, selected_by(CONTROL_PLANE, MemberSelection::Selector)).await;
+    label(&test_cluster, "worker-1", CONTROL_PLANE, "");
+    ovn(&test_cluster).suspend("control-plane-2", true);
     settle().await;
-    start(&stage, &exchange(false), &[SWITCH, KICK]).await;
-    completed(&stage).await;
+    start(&test_cluster, &exchange(false), &[SWITCH, KICK]).await;
+    completed(&test_cluster).await;
 }
 
 /// upstream: central-directory
 #[tokio::test(start_paused = true)]
 async fn namespace_and_directory_are_those_of_the_deployment() {
     let (namespace, version) = ("fabric".to_owned(), "1.11.0".to_owned());
-    let stage = cluster(REPLACE, KubeOvnShape { namespace, version, stale_files: true, ..KubeOvnShape::talos() }).await;
+    let test_cluster = cluster(REPLACE, KubeOvnShape { namespace, version, stale_files: true, ..KubeOvnShape::talos() }).await;
     let mut input = exchange(false);
     input["terms"] = json!({"move_stale": true});
-    let plan = format!("{:?}", stage.plan(&input).await.expect("a plan"));
+    let plan = format!("{:?}", test_cluster.plan(&input).await.expect("a plan"));
     assert!(!plan.contains("kube-system") && !plan.contains("/etc/origin"), "{plan}");
-    start(&stage, &input, &[KICK]).await;
-    assert_eq!(completed(&stage).await.matches("moved to /var/lib/ovn.windlass-").count(), 2);
+    start(&test_cluster, &input, &[KICK]).await;
+    assert_eq!(completed(&test_cluster).await.matches("moved to /var/lib/ovn.windlass-").count(), 2);
 }
 
 /// upstream: monitor-reads-own-node
 /// upstream: controller-per-member
 #[tokio::test(start_paused = true)]
 async fn the_monitor_and_the_install_scripts_controller_follow_the_members() {
-    let stage =
+    let test_cluster =
         cluster(REPLACE, KubeOvnShape { installer: InstallerShape::Script, ..selected_by(ROLE, MemberSelection::Selector) })
             .await;
-    start(&stage, &exchange(false), &[KICK]).await;
-    completed(&stage).await;
-    let controller = stage.sim.store().get(&DEPLOYMENTS, Some("kube-system"), "kube-ovn-controller").expect("the controller");
+    start(&test_cluster, &exchange(false), &[KICK]).await;
+    completed(&test_cluster).await;
+    let controller =
+        test_cluster.sim.store().get(&DEPLOYMENTS, Some("kube-system"), "kube-ovn-controller").expect("the controller");
     assert_eq!(controller["status"]["readyReplicas"], 3);
 }
 
 #[tokio::test(start_paused = true)]
 async fn what_is_unreadable_or_would_misplace_a_pod_is_refused() {
-    let refused = async |stage: Stage, why: &str| {
-        start(&stage, &exchange(false), &[SWITCH, KICK]).await;
-        assert!(matches!(stage.ending(), Ending::Failed(said) if said.contains(why)), "{:?}", stage.ending());
-        assert_eq!(stage.changes(), Vec::<String>::new());
+    let refused = async |test_cluster: TestCluster, why: &str| {
+        start(&test_cluster, &exchange(false), &[SWITCH, KICK]).await;
+        assert!(
+            matches!(test_cluster.ending(), RunOutcome::Failed(reported) if reported.contains(why)),
+            "{:?}",
+            test_cluster.ending()
+        );
+        assert_eq!(test_cluster.changes(), Vec::<String>::new());
     };
     let terms = json!({"nodeSelectorTerms": [{"matchExpressions": [{"key": "rack", "operator": "Gt", "values": ["1"]}]}]});
     for (field, value, why) in [
         ("affinity", json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}), "operator Gt"),
         ("volumes", json!([{"name": "host-config-ovn", "emptyDir": {}}]), "not a fixed hostPath"),
     ] {
-        let stage = cluster(REPLACE, KubeOvnShape::default()).await;
-        set_in_template(&stage.sim, field, value).await;
-        refused(stage, why).await;
+        let test_cluster = cluster(REPLACE, KubeOvnShape::default()).await;
+        set_in_template(&test_cluster.sim, field, value).await;
+        refused(test_cluster, why).await;
     }
     for (node, key, value, why) in [
         ("worker-1", "kube-ovn/role", "master", "worker-1 would be eligible but not a member"),
         ("worker-0", "kubernetes.io/os", "windows", "worker-0 would be a member but not eligible"),
     ] {
-        let stage = cluster(REPLACE, selected_by(CONTROL_PLANE, MemberSelection::Selector)).await;
-        label(&stage, node, key, value);
-        refused(stage, why).await;
+        let test_cluster = cluster(REPLACE, selected_by(CONTROL_PLANE, MemberSelection::Selector)).await;
+        label(&test_cluster, node, key, value);
+        refused(test_cluster, why).await;
     }
 }
 
 /// Such a run has the same inputs as one of an earlier release.
 #[tokio::test(start_paused = true)]
 async fn a_run_that_relies_on_the_wrong_label_neither_kicks_nor_restarts() -> anyhow::Result<()> {
-    let stage = cluster(REPLACE, KubeOvnShape::default()).await;
-    start(&stage, &exchange(false), &[]).await;
-    set_in_template(&stage.sim, "nodeSelector", json!({CONTROL_PLANE: ""})).await;
-    stage.approve(KICK).await?;
-    assert!(stage.question("retry-kick-northbound-control-plane-2").contains("control-plane-2 would be eligible"));
-    assert!(ovn(&stage).kicks().is_empty());
+    let test_cluster = cluster(REPLACE, KubeOvnShape::default()).await;
+    start(&test_cluster, &exchange(false), &[]).await;
+    set_in_template(&test_cluster.sim, "nodeSelector", json!({CONTROL_PLANE: ""})).await;
+    test_cluster.approve(KICK).await?;
+    assert!(test_cluster.gate_text("retry-kick-northbound-control-plane-2").contains("control-plane-2 would be eligible"));
+    assert!(ovn(&test_cluster).kicks().is_empty());
 
-    let scene = Scene::begin("1.13.2").await?;
-    scene.take_out(&"control-plane-2".into()).await?;
-    scene.sim.store().modify(&NODES, None, "worker-0", |node| node["metadata"]["labels"]["kube-ovn/role"] = json!("master"))?;
+    let harness = OvnHarness::begin("1.13.2").await?;
+    harness.remove_member(&"control-plane-2".into()).await?;
+    harness.sim.store().modify(&NODES, None, "worker-0", |node| node["metadata"]["labels"]["kube-ovn/role"] = json!("master"))?;
     let recorded = json!({"node_ips": ["172.18.0.3", "172.18.0.4"], "was": ["172.18.0.3", "172.18.0.4", "172.18.0.5"]});
     let set: SetCentralMembers = serde_json::from_value(recorded)?;
-    assert_eq!(scene.attempt(1, &set).await.expect_err("a pod could land on the worker").code, "eligible-nodes");
+    assert_eq!(harness.attempt(1, &set).await.expect_err("a pod could land on the worker").code, "eligible-nodes");
     Ok(())
 }

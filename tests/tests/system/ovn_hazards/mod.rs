@@ -10,32 +10,32 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use cases::Change::Add;
-use cases::Comes::{Asks, Ends, Parks, Passes, Refused, Stopped, Waits};
-use cases::Shows::{AfterMinutes, Before as Right};
-use cases::{Case, Trouble, cases};
+use cases::Expected::{Asks, Ends, Parks, Passes, Refused, Stopped, Waits};
+use cases::Onset::{AfterMinutes, Before as Right};
+use cases::{Case, MemberFault, cases};
 use serde_json::Value;
 use windlass_engine::{AttemptHook, AttemptInfo, Before};
 use windlass_sim::hazards::{self, KUBE_OVN};
 use windlass_sim::kube_ovn::KubeOvn;
 use windlass_sim::store::resources::PODS;
 use windlass_sim::{ClusterShape, Scenario, SimClock};
-use windlass_tests::{Ending, Stage, on_paused_time};
+use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
 /// Lets the trouble come right before an attempt, and go by itself.
-struct Upset {
+struct InjectFault {
     activity: &'static str,
     left: AtomicUsize,
-    trouble: Trouble,
+    trouble: MemberFault,
     ovn: KubeOvn,
     clock: SimClock,
 }
 
-impl AttemptHook for Upset {
+impl AttemptHook for InjectFault {
     fn before(&self, info: &AttemptInfo) -> Before {
         if info.activity != self.activity || self.left.fetch_sub(1, Ordering::Relaxed) != 1 {
             return Before::Proceed;
         }
-        let Trouble { nodes, what, minutes } = self.trouble;
+        let MemberFault { nodes, what, minutes } = self.trouble;
         for node in nodes {
             what(&self.ovn, node, true);
         }
@@ -56,12 +56,12 @@ impl AttemptHook for Upset {
 const NODES: usize = 5;
 
 /// A case on its stage.
-struct Scene<'a> {
+struct Harness<'a> {
     case: &'a Case,
-    stage: Stage,
+    cluster: TestCluster,
 }
 
-impl<'a> Scene<'a> {
+impl<'a> Harness<'a> {
     fn set(case: &'a Case) -> Self {
         let mut shape = ClusterShape::default().with_nodes("3+2").expect("node counts");
         let hazard = hazards::numbered(case.hazard).expect("a hazard of that number");
@@ -69,37 +69,37 @@ impl<'a> Scene<'a> {
         (hazard.apply)(&mut shape);
         let scenario =
             if of_its_own { (hazard.scenario)().resolved(&shape).expect("nodes of this cluster") } else { Scenario::calm() };
-        Self { case, stage: Stage::new(case.change.workflow(), shape, scenario) }
+        Self { case, cluster: TestCluster::new(case.change.workflow(), shape, scenario) }
     }
 
     fn ovn(&self) -> &KubeOvn {
-        self.stage.sim.kube_ovn().expect("a Kube-OVN cluster")
+        self.cluster.sim.kube_ovn().expect("a Kube-OVN cluster")
     }
 
-    async fn pass(&self, minutes: u64) {
-        self.stage.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
+    async fn advance_minutes(&self, minutes: u64) {
+        self.cluster.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
     }
 
     /// Starts the run and drives it as far as it goes.
-    async fn run(&self) -> Ending {
+    async fn run(&self) -> RunOutcome {
         let hook = match self.case.shows {
             AfterMinutes(_) => None,
             Right(activity, nth, trouble) => {
-                let (ovn, clock) = (self.ovn().clone(), self.stage.sim.clock().clone());
-                let upset = Upset { activity, left: AtomicUsize::new(nth), trouble, ovn, clock };
+                let (ovn, clock) = (self.ovn().clone(), self.cluster.sim.clock().clone());
+                let upset = InjectFault { activity, left: AtomicUsize::new(nth), trouble, ovn, clock };
                 Some(Arc::new(upset) as Arc<dyn AttemptHook>)
             }
         };
         if self.case.hazard == 52 && hook.is_none() {
             // Its gate is not approved before the other actor was there.
-            self.stage.start(&self.case.change.input(), &[], None, None).await.expect("the stage works");
-            self.pass(1).await;
-            self.stage.approve(&self.case.change.approvals()[0]).await.expect("an open gate");
+            self.cluster.start(&self.case.change.input(), &[], None, None).await.expect("the stage works");
+            self.advance_minutes(1).await;
+            self.cluster.approve(&self.case.change.approvals()[0]).await.expect("an open gate");
         } else {
             let (input, approvals) = (self.case.change.input(), self.case.change.approvals());
-            self.stage.start(&input, &approvals, None, hook).await.expect("the stage works");
+            self.cluster.start(&input, &approvals, None, hook).await.expect("the stage works");
         }
-        self.stage.ending()
+        self.cluster.ending()
     }
 
     fn kicked(&self, wanted: usize) -> Option<String> {
@@ -109,43 +109,47 @@ impl<'a> Scene<'a> {
     }
 
     /// What is otherwise than it should be.
-    async fn wrong(&self) -> Vec<String> {
+    async fn deviations(&self) -> Vec<String> {
         let mut wrong = Vec::new();
-        self.pass(if let AfterMinutes(minutes) = self.case.shows { minutes } else { 5 }).await;
+        self.advance_minutes(if let AfterMinutes(minutes) = self.case.shows { minutes } else { 5 }).await;
         if let Refused(parts) = self.case.comes {
-            wrong.extend(unsaid("the plan", &self.stage.blockers(&self.case.change.input()).await.expect("a plan"), parts));
+            wrong.extend(missing_text(
+                "the plan",
+                &self.cluster.blockers(&self.case.change.input()).await.expect("a plan"),
+                parts,
+            ));
         }
         let most_without_ovs = self.watch_ovs();
         let ending = self.run().await;
         match self.case.comes {
             Refused(parts) | Stopped(parts) => {
-                wrong.extend(unsaid("the run", &[said_at(&ending)], parts));
-                wrong.extend(self.stage.changes().into_iter().map(|write| format!("it wrote {write}")));
+                wrong.extend(missing_text("the run", &[final_message(&ending)], parts));
+                wrong.extend(self.cluster.changes().into_iter().map(|write| format!("it wrote {write}")));
                 wrong.extend(self.kicked(0));
             }
             Waits(parts) => {
-                wrong.extend(unsaid("no wait", &self.stage.said(), parts));
-                wrong.extend(self.well(&ending).await);
+                wrong.extend(missing_text("no wait", &self.cluster.progress_log(), parts));
+                wrong.extend(self.completion_errors(&ending).await);
             }
             Asks(gate, parts, kicks) => {
-                wrong.extend(self.unasked(&ending, gate, parts));
+                wrong.extend(self.missing_gate(&ending, gate, parts));
                 wrong.extend(self.kicked(kicks));
-                self.pass(60).await;
-                self.stage.approve(gate).await.expect("an open gate");
-                wrong.extend(self.well(&self.stage.ending()).await);
+                self.advance_minutes(60).await;
+                self.cluster.approve(gate).await.expect("an open gate");
+                wrong.extend(self.completion_errors(&self.cluster.ending()).await);
             }
             Ends(gate, parts) => {
-                wrong.extend(self.unasked(&ending, gate, parts));
-                wrong.extend(self.stage.changes().into_iter().map(|write| format!("it wrote {write}")));
+                wrong.extend(self.missing_gate(&ending, gate, parts));
+                wrong.extend(self.cluster.changes().into_iter().map(|write| format!("it wrote {write}")));
                 wrong.extend(self.kicked(0));
             }
             Parks(parts, kicks) => {
-                let failure = self.stage.last_failure();
-                wrong.extend((!matches!(ending, Ending::Parked(_))).then(|| format!("it does not park: {ending:?}")));
-                wrong.extend(unsaid("what it parks at", &[failure], parts));
+                let failure = self.cluster.last_failure();
+                wrong.extend((!matches!(ending, RunOutcome::Parked(_))).then(|| format!("it does not park: {ending:?}")));
+                wrong.extend(missing_text("what it parks at", &[failure], parts));
                 wrong.extend(self.kicked(kicks));
             }
-            Passes => wrong.extend(self.well(&ending).await),
+            Passes => wrong.extend(self.completion_errors(&ending).await),
         }
         let most = most_without_ovs.load(Ordering::Relaxed);
         wrong.extend((self.case.hazard == 58 && most > 1).then(|| format!("{most} nodes were without ovs-ovn at a time")));
@@ -156,7 +160,7 @@ impl<'a> Scene<'a> {
 
     /// On how many nodes at a time ovs-ovn was not ready, at most; looked at every second.
     fn watch_ovs(&self) -> Arc<AtomicUsize> {
-        let (most, sim) = (Arc::new(AtomicUsize::new(0)), &self.stage.sim);
+        let (most, sim) = (Arc::new(AtomicUsize::new(0)), &self.cluster.sim);
         let (store, clock, seen) = (sim.store().clone(), sim.clock().clone(), Arc::clone(&most));
         let serves = |pod: &Value| {
             let ready = |condition: &Value| condition["type"] == "Ready" && condition["status"] == "True";
@@ -175,20 +179,21 @@ impl<'a> Scene<'a> {
         most
     }
 
-    fn unasked(&self, ending: &Ending, gate: &str, parts: &[&str]) -> Vec<String> {
-        let waits = (*ending != Ending::AtGates(vec![gate.to_owned()])).then(|| format!("it does not ask at {gate}: {ending:?}"));
-        waits.into_iter().chain(unsaid("the question", &[self.stage.question(gate)], parts)).collect()
+    fn missing_gate(&self, ending: &RunOutcome, gate: &str, parts: &[&str]) -> Vec<String> {
+        let waits =
+            (*ending != RunOutcome::AtGates(vec![gate.to_owned()])).then(|| format!("it does not ask at {gate}: {ending:?}"));
+        waits.into_iter().chain(missing_text("the question", &[self.cluster.gate_text(gate)], parts)).collect()
     }
 
     /// Done, nothing owed, both databases whole, and every server that should go gone by one order.
-    async fn well(&self, ending: &Ending) -> Vec<String> {
-        if *ending != Ending::Completed {
-            return vec![format!("it does not end well: {ending:?}; {}", self.stage.last_failure())];
+    async fn completion_errors(&self, ending: &RunOutcome) -> Vec<String> {
+        if *ending != RunOutcome::Completed {
+            return vec![format!("it does not end well: {ending:?}; {}", self.cluster.last_failure())];
         }
         // Pods that were started last become ready.
-        self.pass(5).await;
+        self.advance_minutes(5).await;
         let mut wrong = self.ovn().violations().await;
-        let held = self.stage.state().map(|state| state.held).unwrap_or_default();
+        let held = self.cluster.state().map(|state| state.held).unwrap_or_default();
         wrong.extend(held.into_keys().map(|key| format!("{key} is still out")));
         wrong.extend(self.kicked(if matches!(self.case.change, Add) { 0 } else { 2 }));
         wrong
@@ -196,14 +201,14 @@ impl<'a> Scene<'a> {
 }
 
 /// What a run that ended says.
-fn said_at(ending: &Ending) -> String {
-    let Ending::Failed(said) = ending else { return format!("(no failure, but {ending:?})") };
-    said.clone()
+fn final_message(ending: &RunOutcome) -> String {
+    let RunOutcome::Failed(output) = ending else { return format!("(no failure, but {ending:?})") };
+    output.clone()
 }
 
-fn unsaid(who: &str, texts: &[String], parts: &[&str]) -> Option<String> {
-    let says = texts.iter().any(|text| parts.iter().all(|part| text.contains(part)));
-    (!says).then(|| format!("{who} does not say {parts:?}, but:\n  {}", texts.join("\n  ")))
+fn missing_text(who: &str, texts: &[String], parts: &[&str]) -> Option<String> {
+    let expected = texts.iter().any(|text| parts.iter().all(|part| text.contains(part)));
+    (!expected).then(|| format!("{who} does not say {parts:?}, but:\n  {}", texts.join("\n  ")))
 }
 
 /// Seen to fail with: a kick without the guard, or of a server that is not the one that was planned; pods of ovs-ovn not waited for; a pod
@@ -213,8 +218,8 @@ fn every_hazard_is_stopped_or_seen() {
     let mut wrong = Vec::new();
     for case in cases() {
         on_paused_time(async {
-            let scene = Scene::set(&case);
-            let found = scene.wrong().await;
+            let harness = Harness::set(&case);
+            let found = harness.deviations().await;
             wrong.extend(found.into_iter().map(|line| format!("F{} and {:?}: {line}", case.hazard, case.change)));
         });
     }

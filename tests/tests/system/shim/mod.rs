@@ -19,14 +19,14 @@ use windlass_engine::{Event, Record};
 use windlass_tests::shim::{Call, Fault, Shim, trace};
 
 /// The program `storm` with its disk and its world: runs at once, each of which adds its lines to a file, each line once.
-struct Storm {
+struct StormHarness {
     scratch: tempfile::TempDir,
     shim: Shim,
     runs: u64,
     steps: u64,
 }
 
-impl Storm {
+impl StormHarness {
     fn new(runs: u64, steps: u64) -> Self {
         let scratch = tempfile::tempdir().unwrap();
         fs::create_dir(scratch.path().join("disk")).unwrap();
@@ -51,11 +51,11 @@ impl Storm {
 
     /// The program; what it says is appended to what was said before.
     fn command(&self) -> Command {
-        let said = |file| OpenOptions::new().append(true).create(true).open(self.world(file)).unwrap();
+        let output = |file| OpenOptions::new().append(true).create(true).open(self.world(file)).unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_storm"));
         command.arg(self.journal()).arg(self.scratch.path().join("world"));
         command.args([self.runs.to_string(), self.steps.to_string()]);
-        command.stdin(Stdio::null()).stdout(said("acknowledged")).stderr(said("complaints"));
+        command.stdin(Stdio::null()).stdout(output("acknowledged")).stderr(output("complaints"));
         command
     }
 
@@ -76,11 +76,11 @@ impl Storm {
     fn finish(&self, what: &str) {
         let status = self.command().status().unwrap();
         assert!(status.success(), "{what}: {status}: {}", text(&self.world("complaints")));
-        self.judge(what);
+        self.verify(what);
     }
 
     /// What must hold at the end, however often it was disturbed.
-    fn judge(&self, what: &str) {
+    fn verify(&self, what: &str) {
         for run in 0..self.runs {
             let wanted: Vec<String> = (0..self.steps).map(|step| format!("{run} {step}")).collect();
             let of_run = format!("{run} ");

@@ -7,12 +7,12 @@ use windlass_engine::journal::verify;
 use windlass_engine::{Event, Record};
 use windlass_sim::Rng;
 use windlass_tests::seeds;
-use windlass_tests::shim::{Call, Change, Disk, Fault, Unsynced, What};
+use windlass_tests::shim::{Call, Change, Disk, Fault, FaultKind, Unsynced};
 
-use crate::shim::{Storm, assert_nothing_lost, records, text};
+use crate::shim::{StormHarness, assert_nothing_lost, records, text};
 
 /// Crashes in one case at the most.
-const MOST_CRASHES: u64 = 5;
+const MAX_CRASHES: u64 = 5;
 
 /// The calls that a worker makes are about so many, those of its store included.
 const CALLS: u64 = 60;
@@ -23,11 +23,11 @@ const CALLS: u64 = 60;
 #[test]
 fn a_power_cut_after_any_call_loses_nothing_acknowledged() {
     for seed in seeds(2) {
-        let storm = Storm::new(3, 4);
+        let storm = StormHarness::new(3, 4);
         let mut disk = Disk::load(&storm.disk());
         let (status, calls) = storm.watch(None);
         assert!(status.success());
-        let mut world = World::default();
+        let mut world = ExternalEffects::default();
         let mut rng = Rng::new(seed);
         for (at, call) in calls.iter().enumerate() {
             disk.apply(std::slice::from_ref(call));
@@ -38,7 +38,7 @@ fn a_power_cut_after_any_call_loses_nothing_acknowledged() {
             check(&cut, &world, &format!("{what}, some unsynced is kept"));
             // A process for each of them would take too long; any of them will do.
             if rng.chance(0.1) {
-                go_on(&cut, &world, &what);
+                assert_resumes(&cut, &world, &what);
             }
         }
     }
@@ -46,12 +46,12 @@ fn a_power_cut_after_any_call_loses_nothing_acknowledged() {
 
 /// What had happened outside of the disk.
 #[derive(Clone, Default)]
-struct World {
+struct ExternalEffects {
     effects: String,
     acknowledged: String,
 }
 
-impl World {
+impl ExternalEffects {
     fn apply(&mut self, call: &Call) {
         let Change::Write { bytes, .. } = &call.change else { return };
         let line = String::from_utf8_lossy(bytes);
@@ -63,7 +63,7 @@ impl World {
     }
 }
 
-fn check(disk: &Disk, world: &World, what: &str) {
+fn check(disk: &Disk, world: &ExternalEffects, what: &str) {
     let scratch = tempfile::tempdir().unwrap();
     let journal = scratch.path().join("disk/journal");
     fs::create_dir(scratch.path().join("disk")).unwrap();
@@ -88,8 +88,8 @@ fn sound_records(journal: &Path, what: &str) -> Vec<Record> {
     records(journal)
 }
 
-fn go_on(disk: &Disk, world: &World, what: &str) {
-    let storm = Storm::new(3, 4);
+fn assert_resumes(disk: &Disk, world: &ExternalEffects, what: &str) {
+    let storm = StormHarness::new(3, 4);
     disk.store(&storm.disk());
     fs::write(storm.world("effects"), &world.effects).unwrap();
     fs::write(storm.world("acknowledged"), &world.acknowledged).unwrap();
@@ -104,11 +104,11 @@ fn go_on(disk: &Disk, world: &World, what: &str) {
 fn crashes_in_a_row_lose_nothing_acknowledged() {
     for seed in seeds(12) {
         let mut rng = Rng::new(seed);
-        let storm = Storm::new(rng.range(1..6), rng.range(2..8));
+        let storm = StormHarness::new(rng.range(1..6), rng.range(2..8));
         let mut disk = Disk::load(&storm.disk());
         let mut what = format!("WINDLASS_SEED={seed}");
-        for crash in 0..=rng.range(0..MOST_CRASHES) {
-            let kill = if rng.chance(0.5) { What::KillBefore } else { What::KillAfter };
+        for crash in 0..=rng.range(0..MAX_CRASHES) {
+            let kill = if rng.chance(0.5) { FaultKind::KillBefore } else { FaultKind::KillAfter };
             let fault = Fault { on: "", files: "/disk/", nth: 1 + rng.range(0..CALLS), what: kill };
             let (_, calls) = storm.watch(Some(&fault));
             disk.apply(&calls);
@@ -130,12 +130,12 @@ fn crashes_in_a_row_lose_nothing_acknowledged() {
 #[test]
 fn what_a_killed_start_left_is_made_durable_by_the_next() {
     for nth in 1.. {
-        let storm = Storm::new(1, 1);
+        let storm = StormHarness::new(1, 1);
         let mut disk = Disk::load(&storm.disk());
-        let (killed, first) = storm.watch(Some(&Fault { on: "", files: "/disk/", nth, what: What::KillAfter }));
+        let (killed, first) = storm.watch(Some(&Fault { on: "", files: "/disk/", nth, what: FaultKind::KillAfter }));
         let (status, second) = storm.watch(None);
         assert!(status.success());
-        let mut world = World::default();
+        let mut world = ExternalEffects::default();
         for call in first.iter().chain(&second) {
             disk.apply(std::slice::from_ref(call));
             world.apply(call);

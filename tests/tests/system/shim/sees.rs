@@ -4,20 +4,20 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use windlass_tests::Rig;
+use windlass_tests::CliHarness;
 use windlass_tests::shim::{Call, Change, Disk, Shim, trace};
 
-use crate::shim::Storm;
+use crate::shim::StormHarness;
 use crate::shim::update::SPEED;
 
 /// The directory that the trace tells of is the real one, byte for byte, the store's files included: no call is unseen.
 #[test]
 fn every_change_of_many_runs_is_seen() {
-    let storm = Storm::new(5, 6);
+    let storm = StormHarness::new(5, 6);
     let mut disk = Disk::load(&storm.disk());
     let (status, calls) = storm.watch(None);
     assert!(status.success());
-    storm.judge("watched");
+    storm.verify("watched");
     disk.apply(&calls);
     assert_same(&disk.contents(), &storm.disk());
     let written: usize = calls.iter().map(written_to_log).sum();
@@ -27,14 +27,14 @@ fn every_change_of_many_runs_is_seen() {
 /// The same of the real command.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_change_of_an_update_is_seen() {
-    let rig = Rig::new(1, SPEED).await;
-    let (shim, mut disk) = (Shim::build(&rig.beside("")), Disk::load(&rig.disk()));
-    let mut command = rig.command();
-    shim.watch(command.as_std_mut(), &rig.disk(), &rig.beside("trace"));
+    let harness = CliHarness::new(1, SPEED).await;
+    let (shim, mut disk) = (Shim::build(&harness.beside("")), Disk::load(&harness.disk()));
+    let mut command = harness.command();
+    shim.watch(command.as_std_mut(), &harness.disk(), &harness.beside("trace"));
     let output = command.output().await.unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    disk.apply(&trace(&rig.beside("trace")));
-    assert_same(&disk.contents(), &rig.disk());
+    disk.apply(&trace(&harness.beside("trace")));
+    assert_same(&disk.contents(), &harness.disk());
 }
 
 /// A run of steps costs one sync a step, each with the result of one and the intent of the next.
@@ -43,7 +43,7 @@ async fn every_change_of_an_update_is_seen() {
 #[test]
 fn a_step_costs_one_sync() {
     let syncs = |steps| {
-        let storm = Storm::new(1, steps);
+        let storm = StormHarness::new(1, steps);
         let (status, calls) = storm.watch(None);
         assert!(status.success());
         calls.iter().filter(|call| call.change == Change::Sync && is_log(call)).count()
@@ -59,10 +59,10 @@ fn is_log(call: &Call) -> bool {
     call.path.extension().is_some_and(|end| end == "seg")
 }
 
-fn assert_same(told: &BTreeMap<PathBuf, Vec<u8>>, folder: &Path) {
+fn assert_same(reported: &BTreeMap<PathBuf, Vec<u8>>, folder: &Path) {
     let real = Disk::load(folder).contents();
-    assert_eq!(told.keys().collect::<Vec<_>>(), real.keys().collect::<Vec<_>>(), "the files");
+    assert_eq!(reported.keys().collect::<Vec<_>>(), real.keys().collect::<Vec<_>>(), "the files");
     for (path, content) in &real {
-        assert!(told[path] == *content, "{}: {} bytes, told of {}", path.display(), content.len(), told[path].len());
+        assert!(reported[path] == *content, "{}: {} bytes, told of {}", path.display(), content.len(), reported[path].len());
     }
 }

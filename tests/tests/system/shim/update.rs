@@ -6,8 +6,8 @@ use std::process::ExitStatus;
 use futures::{StreamExt as _, stream};
 use windlass_engine::{Event, Record};
 use windlass_sim::Rng;
-use windlass_tests::shim::{Disk, Fault, Shim, Unsynced, What, trace};
-use windlass_tests::{LONGEST, Rig, seeds, soaking};
+use windlass_tests::shim::{Disk, Fault, FaultKind, Shim, Unsynced, trace};
+use windlass_tests::{CliHarness, TIMEOUT, seeds, soaking};
 
 /// Simulated seconds in a second: an update takes some twelve seconds, most of which it waits.
 pub(crate) const SPEED: f64 = 1_000.0;
@@ -16,7 +16,7 @@ pub(crate) const SPEED: f64 = 1_000.0;
 pub(crate) const AT_ONCE: usize = 8;
 
 /// Crashes in one case at the most.
-const MOST_CRASHES: u64 = 3;
+const MAX_CRASHES: u64 = 3;
 
 /// The calls on its journal that an update makes are about so many.
 const CALLS: u64 = 150;
@@ -33,24 +33,24 @@ async fn an_update_survives_power_cuts_and_kills_at_any_call() {
 }
 
 async fn crash_in_a_row(seed: u64) {
-    let (rig, mut rng) = (Rig::new(seed, SPEED).await, Rng::new(seed));
-    let (shim, mut disk) = (Shim::build(&rig.beside("")), Disk::load(&rig.disk()));
+    let (harness, mut rng) = (CliHarness::new(seed, SPEED).await, Rng::new(seed));
+    let (shim, mut disk) = (Shim::build(&harness.beside("")), Disk::load(&harness.disk()));
     let mut what = format!("WINDLASS_SEED={seed}");
-    for _ in 0..=rng.range(0..MOST_CRASHES) {
-        let kill = if rng.chance(0.5) { What::KillBefore } else { What::KillAfter };
+    for _ in 0..=rng.range(0..MAX_CRASHES) {
+        let kill = if rng.chance(0.5) { FaultKind::KillBefore } else { FaultKind::KillAfter };
         let fault = Fault { on: "", files: "/journal/", nth: 1 + rng.range(0..CALLS), what: kill };
-        let (_, said) = struck(&rig, &shim, &fault).await;
-        disk.apply(&trace(&rig.beside("trace")));
+        let (_, reported) = run_with_fault(&harness, &shim, &fault).await;
+        disk.apply(&trace(&harness.beside("trace")));
         what = format!("{what}, {kill:?} at call {}", fault.nth);
         if rng.chance(0.66) {
             disk = disk.cut(Unsynced::Some(rng.fork("cut")));
-            disk.store(&rig.disk());
+            disk.store(&harness.disk());
             what = format!("{what} with the power");
         }
-        assert_on_record(&what, &said, &rig.records());
+        assert_on_record(&what, &reported, &harness.records());
     }
-    rig.finish(&what).await;
-    rig.judge(&what, &[]);
+    harness.finish(&what).await;
+    harness.verify(&what, &[]);
 }
 
 /// Every write, sync and cut of the log in turn; without time for all, a few of them.
@@ -58,42 +58,42 @@ async fn crash_in_a_row(seed: u64) {
 async fn an_update_survives_a_kill_at_every_call_on_its_log() {
     let some = seeds(4).map(|seed| 1 + Rng::new(seed).range(0..LOG_CALLS));
     let calls: Vec<u64> = if soaking() { (1..=LOG_CALLS).collect() } else { some.collect() };
-    let cases = calls.iter().flat_map(|nth| [What::KillBefore, What::KillAfter].map(|what| (*nth, what)));
+    let cases = calls.iter().flat_map(|nth| [FaultKind::KillBefore, FaultKind::KillAfter].map(|what| (*nth, what)));
     stream::iter(cases).for_each_concurrent(AT_ONCE, |(nth, what)| kill_at(nth, what)).await;
 }
 
-async fn kill_at(nth: u64, what: What) {
-    let rig = Rig::new(nth, SPEED).await;
+async fn kill_at(nth: u64, what: FaultKind) {
+    let harness = CliHarness::new(nth, SPEED).await;
     let fault = Fault { on: "", files: "/log/", nth, what };
-    let (status, said) = struck(&rig, &Shim::build(&rig.beside("")), &fault).await;
-    assert!(status.success() || status.signal() == Some(9), "{fault:?}: {status}: {said}");
-    let known = rig.records();
-    assert_on_record(&format!("{fault:?}"), &said, &known);
+    let (status, reported) = run_with_fault(&harness, &Shim::build(&harness.beside("")), &fault).await;
+    assert!(status.success() || status.signal() == Some(9), "{fault:?}: {status}: {reported}");
+    let known = harness.records();
+    assert_on_record(&format!("{fault:?}"), &reported, &known);
     if !status.success() {
-        rig.finish(&format!("{fault:?}")).await;
+        harness.finish(&format!("{fault:?}")).await;
     }
-    rig.judge(&format!("{fault:?}"), &known);
+    harness.verify(&format!("{fault:?}"), &known);
 }
 
 /// Lets the command run until it is struck down, or does what it does then; answers its end and what it said.
-pub(crate) async fn struck(rig: &Rig, shim: &Shim, fault: &Fault) -> (ExitStatus, String) {
-    let mut command = rig.command();
-    let _ = std::fs::remove_file(rig.beside("trace"));
-    shim.strike(command.as_std_mut(), &rig.disk(), &rig.beside("trace"), fault);
-    let output = tokio::time::timeout(LONGEST, command.output()).await;
+pub(crate) async fn run_with_fault(harness: &CliHarness, shim: &Shim, fault: &Fault) -> (ExitStatus, String) {
+    let mut command = harness.command();
+    let _ = std::fs::remove_file(harness.beside("trace"));
+    shim.strike(command.as_std_mut(), &harness.disk(), &harness.beside("trace"), fault);
+    let output = tokio::time::timeout(TIMEOUT, command.output()).await;
     let output = output.unwrap_or_else(|_| panic!("{fault:?}: the command hangs")).unwrap();
     (output.status, String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
 /// Each step that the logbook said had begun or was done is on record so.
-pub(crate) fn assert_on_record(what: &str, said: &str, records: &[Record]) {
+pub(crate) fn assert_on_record(what: &str, reported: &str, records: &[Record]) {
     let steps = |word: &str| {
-        let numbers = said.lines().filter_map(|line| line.split_once(word)?.1.split_whitespace().next()?.parse::<u32>().ok());
+        let numbers = reported.lines().filter_map(|line| line.split_once(word)?.1.split_whitespace().next()?.parse::<u32>().ok());
         numbers.collect::<Vec<_>>()
     };
     for step in steps("begin: #") {
-        let begun = records.iter().any(|r| matches!(&r.event, Event::ActivityScheduled { command, .. } if command.0 == step));
-        assert!(begun, "{what}: step {step} was said to have begun and is not on record");
+        let started = records.iter().any(|r| matches!(&r.event, Event::ActivityScheduled { command, .. } if command.0 == step));
+        assert!(started, "{what}: step {step} was said to have begun and is not on record");
     }
     for step in steps("done: #") {
         let done = records.iter().any(|r| matches!(&r.event, Event::ActivityCompleted { command, .. } if command.0 == step));

@@ -29,7 +29,7 @@ pub(crate) enum Fault {
 
 /// A mirror in memory; clones share it.
 #[derive(Clone, Default)]
-pub(crate) struct Shelf(Arc<Inner>);
+pub(crate) struct MemoryReplica(Arc<Inner>);
 
 #[derive(Default)]
 struct Inner {
@@ -42,13 +42,13 @@ struct Inner {
     go: Notify,
 }
 
-impl Shelf {
+impl MemoryReplica {
     /// The next calls go wrong so.
     pub(crate) fn plan(&self, faults: &[Fault]) {
         self.0.faults.lock().unwrap().extend(faults);
     }
 
-    pub(crate) fn let_go(&self) {
+    pub(crate) fn unblock(&self) {
         self.0.go.notify_one();
     }
 
@@ -57,7 +57,7 @@ impl Shelf {
     }
 
     /// With little room: it lets ended runs go, and let these go before.
-    pub(crate) fn thrifty(self, gone: &[RunId]) -> Self {
+    pub(crate) fn releasing_ended(self, gone: &[RunId]) -> Self {
         *self.0.gone.lock().unwrap() = Some(gone.iter().copied().collect());
         self
     }
@@ -98,7 +98,7 @@ impl Shelf {
     }
 }
 
-impl ReplicaTarget for Shelf {
+impl ReplicaTarget for MemoryReplica {
     fn name(&self) -> String {
         "shelf".to_owned()
     }
@@ -167,19 +167,19 @@ pub(crate) fn by_run(records: &[Record]) -> BTreeMap<RunId, Vec<Record>> {
 }
 
 /// A folder with a journal, on virtual time.
-pub(crate) struct Rig {
+pub(crate) struct ReplicaHarness {
     pub(crate) dir: tempfile::TempDir,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) journal: Option<DiskJournal>,
 }
 
-impl Rig {
+impl ReplicaHarness {
     pub(crate) fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from_micros(1_800_000_000_000_000)));
-        let mut rig = Self { dir, clock, journal: None };
-        rig.open();
-        rig
+        let mut harness = Self { dir, clock, journal: None };
+        harness.open();
+        harness
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -284,9 +284,9 @@ pub(crate) async fn ends(following: tokio::task::JoinHandle<()>) {
 }
 
 /// A generator that gives the same numbers for the same seed.
-pub(crate) struct Dice(u64);
+pub(crate) struct Rng(u64);
 
-impl Dice {
+impl Rng {
     pub(crate) fn new(seed: u64) -> Self {
         Self(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1)
     }

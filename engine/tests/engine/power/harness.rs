@@ -9,7 +9,7 @@ use windlass_engine::journal::{DiskJournal, Journal, JournalError, JournalOption
 use windlass_engine::{Clock, Event, NewEvent, Record, RunId, Timestamp};
 
 use crate::power::disk::Disk;
-use crate::power::seeds::Chance;
+use crate::power::seeds::Rng;
 
 /// A directory in memory where there is one: what is under test is the disk of the model, not the one below it.
 pub(crate) fn scratch() -> tempfile::TempDir {
@@ -21,29 +21,29 @@ pub(crate) fn scratch() -> tempfile::TempDir {
 const RUNS: u8 = 3;
 
 /// One journal through all of its openings.
-pub(crate) struct Story {
+pub(crate) struct JournalHarness {
     pub(crate) disk: Disk,
     pub(crate) dir: PathBuf,
     /// What `append` accepted, and what an opening found beside it.
     pub(crate) acknowledged: Vec<NewEvent>,
     /// The commit that was begun last and never acknowledged.
-    pub(crate) begun: Vec<NewEvent>,
+    pub(crate) started: Vec<NewEvent>,
     /// The last opening that recorded anything.
     recorded: u64,
     segment_bytes: u64,
-    told: u64,
+    generated: u64,
 }
 
-impl Story {
+impl JournalHarness {
     pub(crate) fn new(disk: &Disk, root: &Path, segment_bytes: u64) -> Self {
         let dir = root.join("state/windlass");
-        let (acknowledged, begun) = (Vec::new(), Vec::new());
-        Self { disk: disk.clone(), dir, acknowledged, begun, recorded: 0, segment_bytes, told: 0 }
+        let (acknowledged, started) = (Vec::new(), Vec::new());
+        Self { disk: disk.clone(), dir, acknowledged, started, recorded: 0, segment_bytes, generated: 0 }
     }
 
     /// Opens the journal and checks everything that is in it.
     pub(crate) fn open(&mut self) -> Result<DiskJournal, JournalError> {
-        let clock: Arc<dyn Clock> = Arc::new(Still);
+        let clock: Arc<dyn Clock> = Arc::new(FrozenClock);
         let media = Arc::new(self.disk.clone());
         let options = JournalOptions { segment_bytes: self.segment_bytes, media, ..JournalOptions::default() };
         let mut journal = DiskJournal::open(&self.dir, &clock, options)?;
@@ -56,11 +56,11 @@ impl Story {
         let records: Vec<Record> = JournalReader::open(&self.dir).unwrap().records().collect::<Result<_, _>>().unwrap();
         assert!(records.iter().map(|record| record.global).eq(1..=records.len() as u64));
         let found: Vec<NewEvent> = records.into_iter().map(plain).collect();
-        let known: Vec<NewEvent> = self.acknowledged.iter().chain(&self.begun).cloned().collect();
+        let known: Vec<NewEvent> = self.acknowledged.iter().chain(&self.started).cloned().collect();
         assert!(found.len() >= self.acknowledged.len(), "{} acknowledged, {} found", self.acknowledged.len(), found.len());
         assert!(found.len() <= known.len() && found == known[..found.len()], "what was never told is there, or in another order");
         self.acknowledged = found;
-        self.begun.clear();
+        self.started.clear();
         for run in (0..RUNS).map(run) {
             let expect: Vec<NewEvent> = self.acknowledged.iter().filter(|event| event.run == run).cloned().collect();
             let head = journal.runs().unwrap().into_iter().find(|head| head.run == run);
@@ -71,33 +71,33 @@ impl Story {
     }
 
     /// Tells the journal a commit of chance's size; no two are alike.
-    pub(crate) fn send(&mut self, journal: &mut DiskJournal, chance: &mut Chance) -> Result<(), JournalError> {
-        self.begun.clear();
-        for _ in 0..=chance.below(4) {
-            let event = self.event(chance);
-            self.begun.push(event);
+    pub(crate) fn append_commit(&mut self, journal: &mut DiskJournal, rng: &mut Rng) -> Result<(), JournalError> {
+        self.started.clear();
+        for _ in 0..=rng.below(4) {
+            let event = self.event(rng);
+            self.started.push(event);
         }
-        if let Err(error) = journal.append(&self.begun) {
+        if let Err(error) = journal.append(&self.started) {
             // Only a failed sync leaves it open what is on disk; what was refused never comes back.
             if !matches!(error, JournalError::SyncFailed { .. }) {
-                self.begun.clear();
+                self.started.clear();
             }
             return Err(error);
         }
         self.recorded = journal.incarnation();
-        self.acknowledged.append(&mut self.begun);
+        self.acknowledged.append(&mut self.started);
         Ok(())
     }
 
-    fn event(&mut self, chance: &mut Chance) -> NewEvent {
-        let run = run(u8::try_from(chance.below(usize::from(RUNS))).unwrap());
-        let known = self.acknowledged.iter().chain(&self.begun).filter(|event| event.run == run).count();
-        self.told += 1;
+    fn event(&mut self, rng: &mut Rng) -> NewEvent {
+        let run = run(u8::try_from(rng.below(usize::from(RUNS))).unwrap());
+        let known = self.acknowledged.iter().chain(&self.started).filter(|event| event.run == run).count();
+        self.generated += 1;
         // Most are shorter than a sector, some span several.
-        let most = if chance.once_in(5) { 1_800 } else { 120 };
-        let length = chance.below(most);
-        let text = format!("{} {}", self.told, "x".repeat(length));
-        let at = Timestamp::from_micros(i64::try_from(chance.below(1_000_000)).unwrap());
+        let most = if rng.once_in(5) { 1_800 } else { 120 };
+        let length = rng.below(most);
+        let text = format!("{} {}", self.generated, "x".repeat(length));
+        let at = Timestamp::from_micros(i64::try_from(rng.below(1_000_000)).unwrap());
         NewEvent { run, seq: known as u64 + 1, at, event: Event::NoteAdded { by: "ada".to_owned(), text } }
     }
 }
@@ -121,9 +121,9 @@ pub(crate) fn plain(record: Record) -> NewEvent {
 }
 
 /// A clock that stands still.
-pub(crate) struct Still;
+pub(crate) struct FrozenClock;
 
-impl Clock for Still {
+impl Clock for FrozenClock {
     fn now(&self) -> Timestamp {
         Timestamp::from_micros(1_700_000_000_000_000)
     }

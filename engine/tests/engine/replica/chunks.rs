@@ -3,7 +3,7 @@
 use windlass_engine::replica::{Chunk, Growth, events, grow};
 use windlass_engine::{Event, NewEvent, Record};
 
-use crate::mirror::rig::{Dice, event, run};
+use crate::replica::harness::{Rng, event, run};
 use crate::support::seeds::seeds;
 
 /// Small, so that pieces are many.
@@ -41,16 +41,16 @@ fn put(chunks: &mut Vec<Chunk>, records: &[Record]) {
 #[test]
 fn whatever_is_put_comes_back_in_order_from_pieces_that_are_small_enough() {
     for seed in seeds(50) {
-        let mut dice = Dice::new(seed);
+        let mut rng = Rng::new(seed);
         let (mut chunks, mut all) = (Vec::new(), vec![record(event(1, 1))]);
         put(&mut chunks, &all);
         while all.len() < 40 {
-            let count = 1 + dice.below(5);
+            let count = 1 + rng.below(5);
             let first = all.len() as u64 + 1;
             let records: Vec<Record> = (first..first + count)
                 .map(|seq| {
                     let sizes = [10, 150, LIMIT - 100, LIMIT, 3 * LIMIT];
-                    note(seq, sizes[usize::try_from(dice.below(5)).unwrap()])
+                    note(seq, sizes[usize::try_from(rng.below(5)).unwrap()])
                 })
                 .collect();
             let before = chunks.len();

@@ -24,7 +24,7 @@ use windlass_workflows::Plan;
 use windlass_workflows::plan::{PlanSources, draft, plan};
 
 /// The cluster's time as the worker's: when it jumps, the worker's machine slept.
-pub(crate) struct SimulatedTime(pub(crate) SimClock);
+pub struct SimulatedTime(pub SimClock);
 
 impl Clock for SimulatedTime {
     fn now(&self) -> Timestamp {
@@ -41,7 +41,7 @@ impl Clock for SimulatedTime {
 }
 
 /// A run's surroundings. Must be made on a paused current-thread runtime, unless the databases are real: those take real time.
-pub struct Stage {
+pub struct TestCluster {
     /// The cluster; it lives through every crash of the worker.
     pub sim: Sim,
     /// The cloud under it as it was in the beginning, where there is one.
@@ -54,12 +54,12 @@ pub struct Stage {
     files: TempDir,
     /// The worker that was started last.
     worker: Mutex<Option<WorkerHandle>>,
-    said: Mutex<Vec<String>>,
+    progress_log: Mutex<Vec<String>>,
 }
 
 /// Where a run stands after it was driven as far as it goes.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Ending {
+pub enum RunOutcome {
     /// The workflow returned.
     Completed,
     /// It gave up or was cancelled, and said this.
@@ -80,26 +80,26 @@ pub fn cloud_access(sim: &Sim) -> Option<CloudAccess> {
     Some(CloudAccess::application(&url, &account.application_credential_id, secret))
 }
 
-impl Stage {
+impl TestCluster {
     /// Sets the stage.
     pub fn new(workflow: &'static str, shape: ClusterShape, scenario: Scenario) -> Self {
         Self::beginning_at(epoch(), workflow, shape, scenario)
     }
 
-    /// As [`Stage::new`], at another time.
+    /// As [`TestCluster::new`], at another time.
     pub fn beginning_at(epoch: DateTime<Utc>, workflow: &'static str, shape: ClusterShape, scenario: Scenario) -> Self {
         let sim = Sim::start(shape, scenario, SimClock::new(epoch, 1.0)).expect("the shape can be built");
-        Self::around(sim, workflow)
+        Self::on_sim(sim, workflow)
     }
 
-    /// As [`Stage::new`], with OVN's databases run by this backend, on a clock that runs at this speed.
+    /// As [`TestCluster::new`], with OVN's databases run by this backend, on a clock that runs at this speed.
     pub fn on_backend(workflow: &'static str, shape: ClusterShape, speed: f64, backend: Arc<dyn Backend>) -> Self {
         let clock = SimClock::new(epoch(), speed);
         let sim = Sim::start_with(shape, Scenario::default(), clock, backend).expect("the shape can be built");
-        Self::around(sim, workflow)
+        Self::on_sim(sim, workflow)
     }
 
-    fn around(sim: Sim, workflow: &'static str) -> Self {
+    fn on_sim(sim: Sim, workflow: &'static str) -> Self {
         let epoch = sim.clock().epoch();
         let clock: Arc<dyn Clock> = Arc::new(SimulatedTime(sim.clock().clone()));
         let run = RunId::new(Timestamp::from(epoch), [7; 10]);
@@ -114,7 +114,7 @@ impl Stage {
             run,
             files,
             worker: Mutex::default(),
-            said: Mutex::default(),
+            progress_log: Mutex::default(),
         }
     }
 
@@ -122,7 +122,7 @@ impl Stage {
     #[must_use]
     pub fn next_run(self, workflow: &'static str) -> Self {
         let run = RunId::new(self.clock.now(), [8; 10]);
-        Self { run, ..Self::around(self.sim, workflow) }
+        Self { run, ..Self::on_sim(self.sim, workflow) }
     }
 
     /// The clock of the worker; it shows what the cluster's shows.
@@ -155,40 +155,40 @@ impl Stage {
         let worker = Worker::new(journal, registry, self.clock.clone(), options);
         let handle = worker.handle();
         *self.worker.lock().unwrap_or_else(PoisonError::into_inner) = Some(handle.clone());
-        let told = async {
+        let reported = async {
             if let Some(request) = first {
                 // A crash at the very first append leaves nobody to answer.
                 let _ = handle.send(request).await;
             }
         };
         let mut updates = worker.handle().watch();
-        let ((), driven) = futures::future::join(told, async {
+        let ((), driven) = futures::future::join(reported, async {
             let driven = worker.run();
             tokio::pin!(driven);
             loop {
                 tokio::select! {
                     biased;
-                    update = updates.recv() => self.hear(update.ok()),
+                    update = updates.recv() => self.on_update(update.ok()),
                     driven = &mut driven => break driven,
                 }
             }
         })
         .await;
         while let Ok(update) = updates.try_recv() {
-            self.hear(Some(update));
+            self.on_update(Some(update));
         }
         crashed_or_done(driven)
     }
 
-    fn hear(&self, update: Option<Update>) {
+    fn on_update(&self, update: Option<Update>) {
         if let Some(Update::Progress(Progress { text, .. })) = update {
-            self.said.lock().unwrap_or_else(PoisonError::into_inner).push(text);
+            self.progress_log.lock().unwrap_or_else(PoisonError::into_inner).push(text);
         }
     }
 
     /// What the attempts of all workers said of their progress so far: the words that `status` shows.
-    pub fn said(&self) -> Vec<String> {
-        self.said.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    pub fn progress_log(&self) -> Vec<String> {
+        self.progress_log.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// What creates the run, with its gates approved in advance.
@@ -232,8 +232,8 @@ impl Stage {
         Ok(record_offline(&mut self.journal.reopen(), &self.request(what), self.clock.now())?)
     }
 
-    /// As [`Stage::send`], with a reason, and to the worker if one drives the run.
-    pub async fn tell_why(&self, what: Action, reason: &str) -> anyhow::Result<Result<(), Refusal>> {
+    /// As [`TestCluster::send`], with a reason, and to the worker if one drives the run.
+    pub async fn send_with_reason(&self, what: Action, reason: &str) -> anyhow::Result<Result<(), Refusal>> {
         let request = Request { reason: Some(reason.to_owned()), ..self.request(what) };
         let worker = self.worker();
         if let Some(worker) = worker
@@ -248,7 +248,7 @@ impl Stage {
     /// What the attempts in flight last said, as `windlass status` shows it; nothing if no worker drives the run.
     pub async fn progress(&self) -> Vec<String> {
         let Some(worker) = self.worker() else { return Vec::new() };
-        worker.progress().await.unwrap_or_default().into_iter().map(|said| said.text).collect()
+        worker.progress().await.unwrap_or_default().into_iter().map(|progress_log| progress_log.text).collect()
     }
 
     fn worker(&self) -> Option<WorkerHandle> {
@@ -270,7 +270,7 @@ impl Stage {
     }
 
     /// What was asked last at a gate; empty if it was never opened.
-    pub fn question(&self, wanted: &str) -> String {
+    pub fn gate_text(&self, wanted: &str) -> String {
         let asked = self.history().into_iter().rev().find_map(|record| {
             let Event::GateOpened { gate, text, .. } = record.event else { return None };
             (gate == wanted).then_some(text)
@@ -285,17 +285,17 @@ impl Stage {
     }
 
     /// Where the run stands.
-    pub fn ending(&self) -> Ending {
-        let Some(state) = self.state() else { return Ending::Stuck("the run is not on record".to_owned()) };
+    pub fn ending(&self) -> RunOutcome {
+        let Some(state) = self.state() else { return RunOutcome::Stuck("the run is not on record".to_owned()) };
         let gates: Vec<String> = state.open_gates().map(str::to_owned).collect();
         match (&state.ended, &state.parked) {
-            (Some(windlass_engine::RunEnd::Completed(_)), _) => Ending::Completed,
+            (Some(windlass_engine::RunEnd::Completed(_)), _) => RunOutcome::Completed,
             (Some(windlass_engine::RunEnd::Failed(error) | windlass_engine::RunEnd::Cancelled(error)), _) => {
-                Ending::Failed(error.clone())
+                RunOutcome::Failed(error.clone())
             }
-            (None, Some(why)) => Ending::Parked(Json::of(why).map(|json| json.to_string()).unwrap_or_default()),
-            (None, None) if !gates.is_empty() => Ending::AtGates(gates),
-            (None, None) => Ending::Stuck(format!("open: {:?}", state.open)),
+            (None, Some(why)) => RunOutcome::Parked(Json::of(why).map(|json| json.to_string()).unwrap_or_default()),
+            (None, None) if !gates.is_empty() => RunOutcome::AtGates(gates),
+            (None, None) => RunOutcome::Stuck(format!("open: {:?}", state.open)),
         }
     }
 
@@ -315,7 +315,7 @@ impl Stage {
     pub fn effects(&self) -> Vec<String> {
         let records = self.sim.audit().records();
         let applied = records.into_iter().filter(|record| record.code < 300 && !record.path.contains("selfsubjectaccessreview"));
-        applied.map(|record| format!("{} {} {}", record.verb, record.path, lasting(record.body, self.run))).collect()
+        applied.map(|record| format!("{} {} {}", record.verb, record.path, normalize_write(record.body, self.run))).collect()
     }
 
     /// The same without the pods that reach disks for a moment, and what is done in them.
@@ -382,7 +382,7 @@ fn crashed_or_done(result: Result<windlass_engine::WorkerReport, WorkerError>) -
 }
 
 /// A request's body without what differs from one telling to the next: preconditions and the run's own id.
-fn lasting(mut body: Value, run: RunId) -> String {
+fn normalize_write(mut body: Value, run: RunId) -> String {
     if let Value::Array(operations) = &mut body {
         operations.retain(|operation| operation["op"] != "test");
     }

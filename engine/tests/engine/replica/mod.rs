@@ -4,4 +4,4 @@ mod barrier;
 mod chunks;
 mod directory;
 mod follower;
-mod rig;
+mod harness;

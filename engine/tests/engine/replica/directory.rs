@@ -11,7 +11,7 @@ use windlass_engine::NewEvent;
 use windlass_engine::journal::{FileSystem, JournalReader, Media, MediaFile};
 use windlass_engine::replica::{Directory, ReplicaCopy, ReplicaError, ReplicaTarget as _, adoptable, read_directory};
 
-use crate::mirror::rig::{Dice, Rig, by_run, event, run, until, until_held};
+use crate::replica::harness::{ReplicaHarness, Rng, by_run, event, run, until, until_held};
 use crate::support::seeds::seeds;
 
 /// A file system that knows what a power cut would leave, and whose syncs fail at will.
@@ -92,9 +92,9 @@ impl MediaFile for DiskFile {
     }
 }
 
-fn directory(rig: &Rig, disk: &Disk) -> Directory {
-    fs::create_dir_all(rig.path("share")).unwrap();
-    Directory::new(&rig.path("share"), "j1", rig.clock.clone()).on(Arc::new(disk.clone()))
+fn directory(harness: &ReplicaHarness, disk: &Disk) -> Directory {
+    fs::create_dir_all(harness.path("share")).unwrap();
+    Directory::new(&harness.path("share"), "j1", harness.clock.clone()).on(Arc::new(disk.clone()))
 }
 
 /// Ends a follower, and waits for the call that it leaves behind: virtual time stands still while a thread is at work.
@@ -108,19 +108,19 @@ async fn stop(following: tokio::task::JoinHandle<()>) {
 #[tokio::test(start_paused = true)]
 async fn what_is_claimed_is_there_after_a_power_cut() {
     for seed in seeds(6) {
-        let (mut rig, disk, mut dice) = (Rig::new(), Disk::default(), Dice::new(seed));
+        let (mut harness, disk, mut rng) = (ReplicaHarness::new(), Disk::default(), Rng::new(seed));
         let mut seqs = [0_u64; 3];
         for _ in 0..5 {
-            let (watch, following) = rig.follow(directory(&rig, &disk));
-            for _ in 0..dice.below(6) {
-                let number = usize::try_from(dice.below(3)).unwrap();
+            let (watch, following) = harness.follow(directory(&harness, &disk));
+            for _ in 0..rng.below(6) {
+                let number = usize::try_from(rng.below(3)).unwrap();
                 seqs[number] += 1;
-                rig.append(&[event(u8::try_from(number).unwrap(), seqs[number])]);
-                if dice.below(4) == 0 {
-                    disk.fail_syncs(u32::try_from(dice.below(3)).unwrap());
+                harness.append(&[event(u8::try_from(number).unwrap(), seqs[number])]);
+                if rng.below(4) == 0 {
+                    disk.fail_syncs(u32::try_from(rng.below(3)).unwrap());
                 }
                 // Virtual time passes only when the threads that write to the mirror are done; else they are cut off anywhere.
-                if dice.below(2) == 0 {
+                if rng.below(2) == 0 {
                     tokio::time::sleep(std::time::Duration::from_millis(1)).await;
                 }
             }
@@ -128,7 +128,7 @@ async fn what_is_claimed_is_there_after_a_power_cut() {
             let claimed = watch.clone();
             disk.fail_syncs(0);
             disk.cut_power();
-            let held = directory(&rig, &disk).open(false).await.unwrap();
+            let held = directory(&harness, &disk).open(false).await.unwrap();
             for (number, last) in seqs.iter().enumerate() {
                 let run = run(u8::try_from(number).unwrap());
                 let claims = (1..=*last).take_while(|seq| claimed.holds(run, *seq)).last().unwrap_or(0);
@@ -136,10 +136,10 @@ async fn what_is_claimed_is_there_after_a_power_cut() {
                 assert!(claims <= there && there <= *last, "seed {seed}: {claims} claimed, {there} there, {last} recorded");
             }
         }
-        let (watch, _following) = rig.follow(directory(&rig, &disk));
-        let all = rig.records();
+        let (watch, _following) = harness.follow(directory(&harness, &disk));
+        let all = harness.records();
         until_held(&watch, all.len() as u64).await;
-        let reader = JournalReader::open(&rig.path("share/j1")).unwrap();
+        let reader = JournalReader::open(&harness.path("share/j1")).unwrap();
         let there: Vec<_> = reader.records().map(Result::unwrap).collect();
         assert_eq!(by_run(&there), by_run(&all), "seed {seed}");
     }
@@ -147,42 +147,43 @@ async fn what_is_claimed_is_there_after_a_power_cut() {
 
 #[tokio::test(start_paused = true)]
 async fn a_mirror_is_a_journal_that_can_be_read_and_says_what_it_is() {
-    let (mut rig, disk) = (Rig::new(), Disk::default());
-    rig.append(&[event(1, 1), event(2, 1), event(1, 2)]);
-    rig.append(&[NewEvent { event: ended(), ..event(2, 2) }]);
-    let follower = rig.follower(directory(&rig, &disk), &windlass_engine::replica::ReplicaState::default()).required(true);
+    let (mut harness, disk) = (ReplicaHarness::new(), Disk::default());
+    harness.append(&[event(1, 1), event(2, 1), event(1, 2)]);
+    harness.append(&[NewEvent { event: ended(), ..event(2, 2) }]);
+    let follower =
+        harness.follower(directory(&harness, &disk), &windlass_engine::replica::ReplicaState::default()).required(true);
     let watch = follower.watch();
     let following = tokio::spawn(follower.run());
     until_held(&watch, 4).await;
-    let vouches = || read_directory(&rig.path("share")).unwrap()[0].required;
+    let vouches = || read_directory(&harness.path("share")).unwrap()[0].required;
     until("it vouches", vouches).await;
-    let other = directory(&rig, &disk).open(false).await.unwrap_err();
+    let other = directory(&harness, &disk).open(false).await.unwrap_err();
     assert!(other.to_string().contains("another windlass is writing to it"), "{other}");
     stop(following).await;
-    let copies = read_directory(&rig.path("share")).unwrap();
-    assert_eq!(copies, read_directory(&rig.path("share/j1")).unwrap());
+    let copies = read_directory(&harness.path("share")).unwrap();
+    assert_eq!(copies, read_directory(&harness.path("share/j1")).unwrap());
     let [copy] = copies.as_slice() else { panic!("{copies:?}") };
     assert_eq!((copy.journal.as_str(), copy.required, copy.open.len()), ("j1", true, 1));
     assert_eq!((copy.open[&run(1)].len(), copy.ended.contains(&run(2))), (2, true));
     for (path, mode) in [("share/j1", 0o700), ("share/j1/mirror.json", 0o600), ("share/j1/log/00000001.seg", 0o600)] {
-        assert_eq!(fs::metadata(rig.path(path)).unwrap().permissions().mode() & 0o777, mode, "{path}");
+        assert_eq!(fs::metadata(harness.path(path)).unwrap().permissions().mode() & 0o777, mode, "{path}");
     }
 }
 
 /// Seen to fail with a required directory vouching when it is opened.
 #[tokio::test(start_paused = true)]
 async fn a_directory_vouches_from_when_it_is_told_until_it_is_opened_without_being_required() {
-    let (rig, disk) = (Rig::new(), Disk::default());
-    let mut share = directory(&rig, &disk);
-    let vouches = || read_directory(&rig.path("share")).unwrap()[0].required;
-    for (required, told, expect) in
+    let (harness, disk) = (ReplicaHarness::new(), Disk::default());
+    let mut share = directory(&harness, &disk);
+    let vouches = || read_directory(&harness.path("share")).unwrap()[0].required;
+    for (required, reported, expect) in
         [(true, false, false), (true, true, true), (true, false, true), (false, false, false), (true, false, false)]
     {
         share.open(required).await.unwrap();
-        if told {
+        if reported {
             share.vouch().await.unwrap();
         }
-        assert_eq!(vouches(), expect, "{required} {told}");
+        assert_eq!(vouches(), expect, "{required} {reported}");
     }
 }
 
@@ -192,37 +193,37 @@ fn ended() -> windlass_engine::Event {
 
 #[tokio::test(start_paused = true)]
 async fn a_damaged_mirror_is_refused_by_the_follower_and_by_whoever_adopts() {
-    let (mut rig, disk) = (Rig::new(), Disk::default());
+    let (mut harness, disk) = (ReplicaHarness::new(), Disk::default());
     for seq in 1..=5 {
-        rig.append(&[event(1, seq)]);
+        harness.append(&[event(1, seq)]);
     }
-    let (watch, following) = rig.follow(directory(&rig, &disk));
+    let (watch, following) = harness.follow(directory(&harness, &disk));
     until_held(&watch, 5).await;
-    rig.append(&[event(1, 6)]);
+    harness.append(&[event(1, 6)]);
     until_held(&watch, 6).await;
     stop(following).await;
-    let segment = rig.path("share/j1/log/00000001.seg");
+    let segment = harness.path("share/j1/log/00000001.seg");
     let mut bytes = fs::read(&segment).unwrap();
     bytes[200] ^= 4;
     fs::write(&segment, bytes).unwrap();
-    let error = directory(&rig, &disk).open(false).await.unwrap_err();
+    let error = directory(&harness, &disk).open(false).await.unwrap_err();
     assert!(matches!(&error, ReplicaError::Refused(text) if text.contains("damaged at record 1")), "{error}");
-    let error = read_directory(&rig.path("share")).unwrap_err();
+    let error = read_directory(&harness.path("share")).unwrap_err();
     assert!(matches!(&error, ReplicaError::Refused(text) if text.contains("damaged at record 1")), "{error}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_directory_that_is_not_there_is_not_made() {
-    let rig = Rig::new();
-    let error = Directory::new(&rig.path("mnt"), "j1", rig.clock.clone()).open(false).await.unwrap_err();
+    let harness = ReplicaHarness::new();
+    let error = Directory::new(&harness.path("mnt"), "j1", harness.clock.clone()).open(false).await.unwrap_err();
     assert_eq!(error, ReplicaError::Trouble("there is no such directory".to_owned()));
-    assert!(!rig.path("mnt").exists());
+    assert!(!harness.path("mnt").exists());
 }
 
 fn copy(journal: &str, events: &[NewEvent]) -> ReplicaCopy {
-    let mut rig = Rig::new();
-    rig.append(events);
-    ReplicaCopy::of(journal.to_owned(), true, rig.records().into_iter().map(Ok)).unwrap()
+    let mut harness = ReplicaHarness::new();
+    harness.append(events);
+    ReplicaCopy::of(journal.to_owned(), true, harness.records().into_iter().map(Ok)).unwrap()
 }
 
 /// Seen to fail with the longest history taken whatever stands in it.

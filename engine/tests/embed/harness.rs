@@ -11,8 +11,8 @@ pub const HOUR: Duration = Duration::from_secs(3600);
 /// The workflow under test.
 pub const FLOW: WorkflowDef<u32, u32> = WorkflowDef::new("flow", 1);
 
-/// Writes its input into [`Rig::said`].
-pub const SAY: StepDef<String, ()> = StepDef::new("say", Effect::Declare);
+/// Writes its input into [`EngineHarness::echoed`].
+pub const ECHO_STEP: StepDef<String, ()> = StepDef::new("say", Effect::Declare);
 
 #[derive(Default)]
 pub struct Lines(Mutex<Vec<String>>);
@@ -27,19 +27,19 @@ impl Lines {
     }
 }
 
-pub struct Rig {
+pub struct EngineHarness {
     pub journal: MemoryJournal,
     pub clock: TokioClock,
-    pub said: Arc<Lines>,
+    pub echoed: Arc<Lines>,
 }
 
-impl Rig {
+impl EngineHarness {
     pub fn new() -> Self {
-        Self { journal: MemoryJournal::new(), clock: TokioClock::starting_at(Timestamp::default()), said: Arc::default() }
+        Self { journal: MemoryJournal::new(), clock: TokioClock::starting_at(Timestamp::default()), echoed: Arc::default() }
     }
 
     pub fn builder(&self, registry: Registry) -> EngineBuilder {
-        let registry = registry.step(&SAY, &self.said, async |cx, text| {
+        let registry = registry.step(&ECHO_STEP, &self.echoed, async |cx, text| {
             cx.world().push(text);
             Ok(())
         });
@@ -63,7 +63,7 @@ impl Rig {
         (1..records.len()).map(move |count| Self {
             journal: MemoryJournal::truncated(&records, count),
             clock: TokioClock::starting_at(records[count - 1].at),
-            said: Arc::default(),
+            echoed: Arc::default(),
         })
     }
 }

@@ -18,18 +18,18 @@ pub(crate) const JSON: &str = "application/json-patch+json";
 pub(crate) const STRATEGIC: &str = "application/strategic-merge-patch+json";
 pub(crate) const APPLY: &str = "application/apply-patch+yaml";
 
-pub(crate) struct Rig {
+pub(crate) struct ApiHarness {
     pub(crate) store: Store,
     pub(crate) service: ApiService,
 }
 
-pub(crate) struct Answer {
+pub(crate) struct ApiResponse {
     pub(crate) code: u16,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Value,
 }
 
-impl Rig {
+impl ApiHarness {
     pub(crate) fn new() -> Result<Self> {
         Self::with_faults(FaultScript::default())
     }
@@ -41,12 +41,12 @@ impl Rig {
     }
 
     /// Sends `METHOD path`, with a body of this media type.
-    pub(crate) async fn send(&self, line: &str, media: &str, body: Option<&Value>) -> Result<Answer, ConnectionLost> {
+    pub(crate) async fn send(&self, line: &str, media: &str, body: Option<&Value>) -> Result<ApiResponse, ConnectionLost> {
         let reply = self.open(line, media, body).await?;
         let (parts, body) = reply.into_parts();
         let bytes = body.collect().await.map_err(|_| ConnectionLost::Reset)?.to_bytes();
         let body = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
-        Ok(Answer { code: parts.status.as_u16(), headers: parts.headers, body })
+        Ok(ApiResponse { code: parts.status.as_u16(), headers: parts.headers, body })
     }
 
     async fn open(&self, line: &str, media: &str, body: Option<&Value>) -> Result<http::Response<SimBody>, ConnectionLost> {
@@ -64,30 +64,30 @@ impl Rig {
         self.service.handle(request).await
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Result<Answer> {
+    pub(crate) async fn get(&self, path: &str) -> Result<ApiResponse> {
         Ok(self.send(&format!("GET {path}"), "", None).await?)
     }
 
-    pub(crate) async fn post(&self, path: &str, body: &Value) -> Result<Answer> {
+    pub(crate) async fn post(&self, path: &str, body: &Value) -> Result<ApiResponse> {
         Ok(self.send(&format!("POST {path}"), "application/json", Some(body)).await?)
     }
 
-    pub(crate) async fn put(&self, path: &str, body: &Value) -> Result<Answer> {
+    pub(crate) async fn put(&self, path: &str, body: &Value) -> Result<ApiResponse> {
         Ok(self.send(&format!("PUT {path}"), "application/json", Some(body)).await?)
     }
 
-    pub(crate) async fn patch(&self, media: &str, path: &str, body: &Value) -> Result<Answer> {
+    pub(crate) async fn patch(&self, media: &str, path: &str, body: &Value) -> Result<ApiResponse> {
         Ok(self.send(&format!("PATCH {path}"), media, Some(body)).await?)
     }
 
-    pub(crate) async fn delete(&self, path: &str, options: &Value) -> Result<Answer> {
+    pub(crate) async fn delete(&self, path: &str, options: &Value) -> Result<ApiResponse> {
         Ok(self.send(&format!("DELETE {path}"), "application/json", Some(options)).await?)
     }
 
-    pub(crate) async fn watch(&self, path: &str) -> Result<Watching> {
+    pub(crate) async fn watch(&self, path: &str) -> Result<OpenWatch> {
         let reply = self.open(&format!("GET {path}"), "", None).await?;
         ensure!(reply.status() == 200, "{path}: {}", reply.status());
-        Ok(Watching { body: reply.into_body(), rest: Vec::new() })
+        Ok(OpenWatch { body: reply.into_body(), rest: Vec::new() })
     }
 
     pub(crate) fn version_of(&self, r: &ResourceType, ns: Option<&str>, name: &str) -> Result<String> {
@@ -97,12 +97,12 @@ impl Rig {
 }
 
 /// An open watch.
-pub(crate) struct Watching {
+pub(crate) struct OpenWatch {
     body: SimBody,
     rest: Vec<u8>,
 }
 
-impl Watching {
+impl OpenWatch {
     /// The next event, none at the end of the watch.
     pub(crate) async fn next(&mut self) -> Result<Option<Value>> {
         loop {

@@ -18,10 +18,10 @@ use windlass_sim::store::ApiError;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
 use crate::raft::until;
-use crate::stage::SimulatedTime;
+use crate::test_cluster::SimulatedTime;
 
 /// The cluster, and one worker's link to it. With a modelled raft it must be made on a paused current-thread runtime.
-pub struct Scene {
+pub struct OvnHarness {
     /// The cluster.
     pub sim: Sim,
     /// The link.
@@ -29,35 +29,35 @@ pub struct Scene {
     /// Where copies are kept.
     pub files: TempDir,
     clock: Arc<dyn Clock>,
-    said: Arc<Mutex<Vec<String>>>,
+    reported: Arc<Mutex<Vec<String>>>,
 }
 
-impl Scene {
+impl OvnHarness {
     /// Three members and two more nodes, when every server has found its leader.
     pub async fn begin(version: &str) -> anyhow::Result<Self> {
         Self::begin_with(version, Scenario::default()).await
     }
 
-    /// As [`Scene::begin`], on a cluster that has its troubles.
+    /// As [`OvnHarness::begin`], on a cluster that has its troubles.
     pub async fn begin_with(version: &str, scenario: Scenario) -> anyhow::Result<Self> {
         let kube_ovn = KubeOvnShape { version: version.to_owned(), ..KubeOvnShape::default() };
-        let scene = Self::of(kube_ovn, |shape, clock| Sim::start(shape, scenario, clock)).await?;
+        let harness = Self::of(kube_ovn, |shape, clock| Sim::start(shape, scenario, clock)).await?;
         tokio::time::sleep(Duration::from_secs(60)).await;
-        Ok(scene)
+        Ok(harness)
     }
 
-    /// As [`Scene::begin`], with real database servers and in real time.
+    /// As [`OvnHarness::begin`], with real database servers and in real time.
     pub async fn begin_real(raft: Arc<RealRaft>) -> anyhow::Result<Self> {
         let kube_ovn = KubeOvnShape { address_base: raft.address(1), ..KubeOvnShape::default() };
-        let scene = Self::of(kube_ovn, |shape, clock| Sim::start_with(shape, Scenario::default(), clock, raft)).await?;
+        let harness = Self::of(kube_ovn, |shape, clock| Sim::start_with(shape, Scenario::default(), clock, raft)).await?;
         until("both databases to be whole", async || {
-            let central = scene.look().await?;
+            let central = harness.look().await?;
             let members = central.databases.iter().map(|raft| raft.voters().filter(|_| raft.is_whole()).count());
             anyhow::ensure!(members.eq([3, 3]), "{:?}", central.databases);
             Ok(())
         })
         .await?;
-        Ok(scene)
+        Ok(harness)
     }
 
     async fn of(
@@ -73,7 +73,7 @@ impl Scene {
         let cluster = Arc::new(Cluster::from_client(client, Settings::simulated(clock.clone())).await?);
         let files = tempfile::tempdir()?;
         cluster.keep_files_in(files.path().to_owned());
-        Ok(Self { sim, cluster, files, clock, said: Arc::default() })
+        Ok(Self { sim, cluster, files, clock, reported: Arc::default() })
     }
 
     /// The databases below.
@@ -90,13 +90,13 @@ impl Scene {
     pub async fn attempt<A: Activity<World = Cluster>>(&self, step: u32, activity: &A) -> Result<A::Output, ActivityError> {
         let run = RunId::new(Timestamp::from_micros(0), [1; 10]);
         let attempt = Attempt { run, command: CommandId(step), number: 1 };
-        let said = self.said.clone();
-        let note = move |text: String| said.lock().unwrap_or_else(PoisonError::into_inner).push(text);
+        let reported = self.reported.clone();
+        let note = move |text: String| reported.lock().unwrap_or_else(PoisonError::into_inner).push(text);
         activity.clone().run(ActivityContext::new(self.cluster.clone(), attempt, self.clock.clone(), Arc::new(note))).await
     }
 
     /// Tries an activity until it succeeds, as a worker does when replies are lost; says how many attempts that took.
-    pub async fn insist<A: Activity<World = Cluster>>(&self, step: u32, activity: &A) -> anyhow::Result<(A::Output, usize)> {
+    pub async fn retry<A: Activity<World = Cluster>>(&self, step: u32, activity: &A) -> anyhow::Result<(A::Output, usize)> {
         for tried in 1..10 {
             match self.attempt(step, activity).await {
                 Ok(output) => return Ok((output, tried)),
@@ -109,7 +109,7 @@ impl Scene {
     }
 
     /// Takes the member on a node out of both databases, and the label from the node; its pod stays.
-    pub async fn take_out(&self, node: &NodeName) -> anyhow::Result<()> {
+    pub async fn remove_member(&self, node: &NodeName) -> anyhow::Result<()> {
         for (step, database) in (101..).zip(Database::BOTH) {
             let central = self.look().await?;
             let found = central.nodes.iter().find(|one| one.name == *node).context("a node of ovn-central")?;
@@ -135,8 +135,8 @@ impl Scene {
     }
 
     /// What attempts said of their progress so far.
-    pub fn said(&self) -> Vec<String> {
-        self.said.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    pub fn progress_log(&self) -> Vec<String> {
+        self.reported.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// The requests that changed something, with their bodies; looks by commands are none.

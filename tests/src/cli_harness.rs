@@ -15,7 +15,7 @@ use windlass_sim::{AuditRecord, ClusterShape, Scenario, Sim, SimClock, SimServer
 use crate::windlass;
 
 /// A worker that is not killed takes a few seconds; one that takes this long hangs.
-pub const LONGEST: Duration = Duration::from_secs(300);
+pub const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Serves a cluster on loopback. Returns once its version operator has looked at the address of the update service that it was told by
 /// that: until then preflight lets nothing begin.
@@ -30,19 +30,19 @@ pub async fn serve(sim: &Sim, dir: &Path) -> SimServer {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(LONGEST, looking).await.expect("the cluster is at work");
+    tokio::time::timeout(TIMEOUT, looking).await.expect("the cluster is at work");
     server
 }
 
 /// An EUS update of a simulated cluster, with a journal on a disk of its own.
-pub struct Rig {
+pub struct CliHarness {
     scratch: tempfile::TempDir,
     sim: Sim,
     before: ClusterBaseline,
     _server: SimServer,
 }
 
-impl Rig {
+impl CliHarness {
     /// A cluster that listens, and an empty disk; so many simulated seconds pass in a second.
     pub async fn new(seed: u64, pace: f64) -> Self {
         let scratch = tempfile::tempdir().expect("a temporary folder");
@@ -92,15 +92,15 @@ impl Rig {
     /// Goes on undisturbed until the end.
     pub async fn finish(&self, what: &str) {
         let last: Child = self.command().spawn().expect("the command starts");
-        let output = tokio::time::timeout(LONGEST, last.wait_with_output()).await;
+        let output = tokio::time::timeout(TIMEOUT, last.wait_with_output()).await;
         let output = output.unwrap_or_else(|_| panic!("{what}: the worker hangs; its journal: {:#?}", self.records().last()));
         let output = output.expect("the worker can be waited for");
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{what}: {}\n{said}", output.status);
+        let reported = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{what}: {}\n{reported}", output.status);
     }
 
     /// What must hold at the end, however often the worker died; `known` was on record before.
-    pub fn judge(&self, what: &str, known: &[Record]) {
+    pub fn verify(&self, what: &str, known: &[Record]) {
         let sim = &self.sim;
         let audit = sim.audit().records();
         let hops = requested_targets(&audit);
@@ -119,18 +119,18 @@ impl Rig {
         let of_lease = |write: &AuditRecord| {
             write.path.starts_with("/api/v1/namespaces?") || write.path.contains("/namespaces/windlass/leases")
         };
-        let unsaid = audit.iter().filter(|write| write.code < 300 && !of_lease(write) && !intended(write.at));
-        let unsaid: Vec<&str> = unsaid.map(|write| write.path.as_str()).collect();
-        assert!(unsaid.is_empty(), "{what}: writes before the first intent was on record: {unsaid:?}");
+        let missing_text = audit.iter().filter(|write| write.code < 300 && !of_lease(write) && !intended(write.at));
+        let missing_text: Vec<&str> = missing_text.map(|write| write.path.as_str()).collect();
+        assert!(missing_text.is_empty(), "{what}: writes before the first intent was on record: {missing_text:?}");
     }
 }
 
 /// Lets a worker run for a while, then kills it with SIGKILL by its own process id; it may have ended before.
-pub async fn kill_after(mut worker: Child, patience: Duration) {
+pub async fn kill_after(mut worker: Child, timeout: Duration) {
     // Its talk is drained, so that it never waits for a reader.
     let mut talk = worker.stderr.take().expect("stderr is piped");
     let drain = tokio::spawn(async move { tokio::io::copy(&mut talk, &mut tokio::io::sink()).await });
-    if tokio::time::timeout(patience, worker.wait()).await.is_err() {
+    if tokio::time::timeout(timeout, worker.wait()).await.is_err() {
         worker.kill().await.expect("a running child can be killed");
     }
     drain.abort();

@@ -6,8 +6,8 @@ use windlass_engine::control::Action;
 use windlass_engine::replica::{BarrierCondition, ReplicaState, ReplicaWatch};
 use windlass_engine::{RunId, Until, Update, WorkerHandle, WorkerOptions, WorkflowContext, WorkflowResult};
 
-use crate::mirror::rig::{Fault, Rig, Shelf, until_held};
-use crate::support::{Bench, DeclareTouch, OnceTouch, Wait, signed, touch};
+use crate::replica::harness::{Fault, MemoryReplica, ReplicaHarness, until_held};
+use crate::support::{DeclareTouch, OnceTouch, Wait, WorkerHarness, signed, touch};
 
 async fn procedure(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
     ctx.run(Wait { seconds: 60 }).await?;
@@ -16,16 +16,16 @@ async fn procedure(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
 }
 
 /// A worker on a journal on disk, its mirror, and what became of both while `act` ran.
-struct Scene {
-    rig: Rig,
-    bench: Bench,
-    shelf: Shelf,
+struct BarrierHarness {
+    harness: ReplicaHarness,
+    fixture: WorkerHarness,
+    replica: MemoryReplica,
 }
 
-impl Scene {
+impl BarrierHarness {
     fn new() -> Self {
-        let (rig, shelf) = (Rig::new(), Shelf::default());
-        Self { rig, bench: Bench::new(|r| r.workflow("procedure", 1, procedure)), shelf }
+        let (harness, replica) = (ReplicaHarness::new(), MemoryReplica::default());
+        Self { harness, fixture: WorkerHarness::new(|r| r.workflow("procedure", 1, procedure)), replica }
     }
 
     /// Starts the run, or takes it up, under a worker that stays while `act` looks at it.
@@ -35,15 +35,15 @@ impl Scene {
         first: bool,
         act: impl AsyncFnOnce(&Self, WorkerHandle, ReplicaWatch, RunId) -> T,
     ) -> T {
-        self.rig.open();
+        self.harness.open();
         let follower =
-            self.rig.follower(self.shelf.clone(), &ReplicaState::default()).required(demand == BarrierCondition::Holds);
+            self.harness.follower(self.replica.clone(), &ReplicaState::default()).required(demand == BarrierCondition::Holds);
         let watch = follower.watch();
         let following = tokio::spawn(follower.run());
         let options = WorkerOptions { until: Until::Stopped, barrier: Some(watch.barrier(demand)), ..WorkerOptions::default() };
-        let worker = self.bench.worker_on(Box::new(self.rig.journal.take().unwrap()), options);
+        let worker = self.fixture.worker_on(Box::new(self.harness.journal.take().unwrap()), options);
         let handle = worker.handle();
-        let request = self.bench.start_request("procedure", 1);
+        let request = self.fixture.start_request("procedure", 1);
         let working = tokio::spawn(worker.run());
         let run = request.run;
         if first {
@@ -65,24 +65,24 @@ async fn minutes(count: u64) {
 /// Seen to fail with the barrier left out of the worker's loop.
 #[tokio::test(start_paused = true)]
 async fn with_the_mirror_stuck_nothing_is_touched_and_when_it_comes_back_the_run_goes_on() {
-    let mut scene = Scene::new();
-    scene.shelf.plan(&[Fault::None, Fault::Hang]);
-    scene
-        .during(BarrierCondition::Holds, true, async |scene, handle, watch, run| {
+    let mut barrier_harness = BarrierHarness::new();
+    barrier_harness.replica.plan(&[Fault::None, Fault::Hang]);
+    barrier_harness
+        .during(BarrierCondition::Holds, true, async |barrier_harness, handle, watch, run| {
             let mut updates = handle.watch();
             minutes(30).await;
-            assert!(scene.bench.touched().is_empty());
+            assert!(barrier_harness.fixture.touched().is_empty());
             let progress = handle.progress().await.unwrap();
             assert_eq!(progress.len(), 1, "the read that came before is done: {progress:?}");
             assert!(progress[0].text.starts_with("waiting for the mirror to catch up: it does not answer"), "{progress:?}");
-            let said = std::iter::from_fn(|| updates.try_recv().ok()).any(|update| matches!(update, Update::Progress(_)));
-            assert!(said, "whoever watches hears of it");
+            let output = std::iter::from_fn(|| updates.try_recv().ok()).any(|update| matches!(update, Update::Progress(_)));
+            assert!(output, "watchers are notified");
             let note = signed(run, Action::Note { text: "waiting".to_owned() });
             handle.send(note).await.unwrap().unwrap();
-            scene.shelf.let_go();
+            barrier_harness.replica.unblock();
             minutes(5).await;
-            assert_eq!(scene.bench.touched(), ["kick", "after"]);
-            let events = scene.shelf.runs()[&run].len();
+            assert_eq!(barrier_harness.fixture.touched(), ["kick", "after"]);
+            let events = barrier_harness.replica.runs()[&run].len();
             assert!(watch.holds(run, u64::try_from(events).unwrap()));
             assert_eq!(handle.progress().await.unwrap(), []);
         })
@@ -92,40 +92,40 @@ async fn with_the_mirror_stuck_nothing_is_touched_and_when_it_comes_back_the_run
 /// Seen to fail with a barrier that lets pass what was paused meanwhile.
 #[tokio::test(start_paused = true)]
 async fn a_pause_holds_while_the_mirror_is_waited_for_and_after_it_came_back() {
-    let mut scene = Scene::new();
-    scene.shelf.plan(&[Fault::None, Fault::Hang]);
-    scene
-        .during(BarrierCondition::Holds, true, async |scene, handle, _, run| {
+    let mut barrier_harness = BarrierHarness::new();
+    barrier_harness.replica.plan(&[Fault::None, Fault::Hang]);
+    barrier_harness
+        .during(BarrierCondition::Holds, true, async |barrier_harness, handle, _, run| {
             minutes(2).await;
             handle.send(signed(run, Action::Pause)).await.unwrap().unwrap();
-            scene.shelf.let_go();
+            barrier_harness.replica.unblock();
             minutes(5).await;
-            assert!(scene.bench.touched().is_empty());
+            assert!(barrier_harness.fixture.touched().is_empty());
             handle.send(signed(run, Action::Unpause)).await.unwrap().unwrap();
             minutes(5).await;
-            assert_eq!(scene.bench.touched(), ["kick", "after"]);
+            assert_eq!(barrier_harness.fixture.touched(), ["kick", "after"]);
         })
         .await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_worker_that_waits_for_the_mirror_stops_at_once_and_the_next_one_looks_first() {
-    let mut scene = Scene::new();
-    scene.shelf.plan(&[Fault::None, Fault::Hang]);
-    let waited = scene
-        .during(BarrierCondition::Holds, true, async |scene, handle, _, _| {
+    let mut barrier_harness = BarrierHarness::new();
+    barrier_harness.replica.plan(&[Fault::None, Fault::Hang]);
+    let waited = barrier_harness
+        .during(BarrierCondition::Holds, true, async |barrier_harness, handle, _, _| {
             minutes(3).await;
             handle.stop();
             tokio::task::yield_now().await;
-            scene.bench.elapsed()
+            barrier_harness.fixture.elapsed()
         })
         .await;
-    assert!(scene.bench.elapsed() < waited + Duration::from_secs(5), "no grace is given to what never began");
-    assert!(scene.bench.touched().is_empty());
-    scene
-        .during(BarrierCondition::Holds, false, async |scene, _, watch, _| {
+    assert!(barrier_harness.fixture.elapsed() < waited + Duration::from_secs(5), "no grace is given to what never began");
+    assert!(barrier_harness.fixture.touched().is_empty());
+    barrier_harness
+        .during(BarrierCondition::Holds, false, async |barrier_harness, _, watch, _| {
             minutes(5).await;
-            assert_eq!(scene.bench.touched(), ["kick", "after"]);
+            assert_eq!(barrier_harness.fixture.touched(), ["kick", "after"]);
             until_held(&watch, 1).await;
         })
         .await;
@@ -134,29 +134,29 @@ async fn a_worker_that_waits_for_the_mirror_stops_at_once_and_the_next_one_looks
 /// Seen to fail with no wait for a mirror that was required.
 #[tokio::test(start_paused = true)]
 async fn a_mirror_that_was_required_is_told_so_before_anything_is_changed_without_it() {
-    let mut scene = Scene::new();
-    scene.shelf.plan(&[Fault::Before; 6]);
-    scene
-        .during(BarrierCondition::KnowsItIsNotRequired, true, async |scene, _, _, _| {
+    let mut barrier_harness = BarrierHarness::new();
+    barrier_harness.replica.plan(&[Fault::Before; 6]);
+    barrier_harness
+        .during(BarrierCondition::KnowsItIsNotRequired, true, async |barrier_harness, _, _, _| {
             tokio::time::sleep(Duration::from_secs(62)).await;
-            assert!(scene.bench.touched().is_empty() && scene.shelf.required().is_none());
+            assert!(barrier_harness.fixture.touched().is_empty() && barrier_harness.replica.required().is_none());
             minutes(5).await;
-            assert_eq!(scene.shelf.required(), Some(false));
-            assert_eq!(scene.bench.touched(), ["kick", "after"]);
+            assert_eq!(barrier_harness.replica.required(), Some(false));
+            assert_eq!(barrier_harness.fixture.touched(), ["kick", "after"]);
         })
         .await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_mirror_that_is_not_required_holds_nothing_back() {
-    let mut scene = Scene::new();
-    scene.rig.open();
-    scene.shelf.plan(&[Fault::Hang]);
-    let (_watch, following) = scene.rig.follow(scene.shelf.clone());
+    let mut barrier_harness = BarrierHarness::new();
+    barrier_harness.harness.open();
+    barrier_harness.replica.plan(&[Fault::Hang]);
+    let (_watch, following) = barrier_harness.harness.follow(barrier_harness.replica.clone());
     let options = WorkerOptions::default();
-    let worker = scene.bench.worker_on(Box::new(scene.rig.journal.take().unwrap()), options);
-    let (handle, request) = (worker.handle(), scene.bench.start_request("procedure", 1));
+    let worker = barrier_harness.fixture.worker_on(Box::new(barrier_harness.harness.journal.take().unwrap()), options);
+    let (handle, request) = (worker.handle(), barrier_harness.fixture.start_request("procedure", 1));
     futures::future::join(handle.send(request), worker.run()).await.1.unwrap();
-    assert_eq!(scene.bench.touched(), ["kick", "after"]);
+    assert_eq!(barrier_harness.fixture.touched(), ["kick", "after"]);
     following.abort();
 }

@@ -19,13 +19,13 @@ pub(crate) const JOURNAL: &str = "019aa000-0000-7000-8000-00000000000a";
 pub(crate) const ABOUT: &str = "windlass-00000000000a";
 
 /// A cluster, held by somebody who may write to it.
-pub(crate) struct Scene {
+pub(crate) struct Harness {
     pub(crate) sim: Sim,
     pub(crate) cluster: Arc<Cluster>,
     _held: Held,
 }
 
-impl Scene {
+impl Harness {
     pub(crate) async fn new() -> Self {
         let epoch = DateTime::from_timestamp(1_772_431_200, 0).expect("a time");
         let sim = Sim::start(ClusterShape::default(), Scenario::calm(), SimClock::new(epoch, 1.0)).expect("a shape");
@@ -34,7 +34,7 @@ impl Scene {
         let cluster = Arc::new(Cluster::from_client(client, Settings::simulated(clock)).await.expect("the cluster is there"));
         let holder = Holder { home: "laptop-1.1".to_owned(), journal: JOURNAL.to_owned(), start: "s1".to_owned() };
         let claim = Claim { holder, who: "ana@laptop-1".to_owned(), pid: 4242 };
-        let held = lease::take(&cluster, &claim, &Taking::Free, &[], &|_| ()).await.expect("nobody holds it");
+        let held = lease::take(&cluster, &claim, &Taking::Free, &[], &|_| ()).await.expect("it is free");
         Self { sim, cluster, _held: held }
     }
 

@@ -1,16 +1,16 @@
 //! Sending a request to a run from the command line.
 
 use windlass_engine::RunId;
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_runner::{Delivery, user_request};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 
 /// Tells a run something, and says that it is done.
-pub(crate) async fn send(app: &App, run: RunId, reason: Option<String>, what: What, done: &str) -> Outcome {
+pub(crate) async fn send(app: &App, run: RunId, reason: Option<String>, what: Action, done: &str) -> Outcome {
     // Neither moves a run, so nothing follows.
-    let moves = !matches!(what, What::Pause | What::Note { .. });
+    let moves = !matches!(what, Action::Pause | Action::Note { .. });
     let delivery = app.runner.send(user_request(run, reason, what), &app.clock()).await?;
     app.ui.info(&format!("run {run:#}: {done}"));
     if moves {

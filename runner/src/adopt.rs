@@ -9,7 +9,7 @@ use windlass_cluster::lease::Taking;
 use windlass_cluster::shell::quote;
 use windlass_engine::archive::ImportError;
 use windlass_engine::journal::{DiskJournal, Journal as _};
-use windlass_engine::mirror::Adoptable;
+use windlass_engine::replica::Adoptable;
 use windlass_engine::secrets::scrub;
 use windlass_engine::{Clock, Event, NewEvent, OpenRun, Record, RunId};
 use windlass_workflows::local::LocalUse;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use windlass_engine::journal::RecoveryNote;
-use windlass_engine::mirror::Adoptable;
+use windlass_engine::replica::Adoptable;
 use windlass_engine::{OpenRun, RunId, Timestamp};
 
 use crate::failure::Failure;

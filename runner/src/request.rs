@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use windlass_cluster::Cluster;
-use windlass_engine::control::{Refusal, Request, What, record_offline_with};
+use windlass_engine::control::{Action, Refusal, Request, record_offline_with};
 use windlass_engine::journal::{Journal, JournalError};
 use windlass_engine::remote::{Remote, RemoteError};
 use windlass_engine::secrets::{scrub, scrub_json};
@@ -26,11 +26,11 @@ pub enum Delivery {
 }
 
 /// A request by the person at the keyboard, without secrets that they pasted along with their words.
-pub fn user_request(run: RunId, reason: Option<String>, mut what: What) -> Request {
-    if let What::Note { text } | What::MarkDone { evidence: text, .. } = &mut what {
+pub fn user_request(run: RunId, reason: Option<String>, mut what: Action) -> Request {
+    if let Action::Note { text } | Action::MarkDone { evidence: text, .. } = &mut what {
         *text = scrub(text).into_owned();
     }
-    if let What::Signal { payload: json, .. } | What::MarkDone { output: Some(json), .. } = &mut what {
+    if let Action::Signal { payload: json, .. } | Action::MarkDone { output: Some(json), .. } = &mut what {
         *json = scrub_json(json.clone());
     }
     Request { run, by: current_user(), reason: reason.map(|reason| scrub(&reason).into_owned()), what }
@@ -73,7 +73,7 @@ async fn send_to_worker(dir: &Path, request: &Request) -> Result<Option<Delivery
         Err(RemoteError::NoWorker) => return Ok(None),
         Err(error) => return Err(error.into()),
     };
-    match remote.tell(request.clone()).await {
+    match remote.send(request.clone()).await {
         // The command has seen the run in the journal, so it is there.
         Ok(Err(Refusal::NoSuchRun { run })) => Err(Failure::new(
             FailureClass::Busy,

@@ -3,7 +3,7 @@
 use windlass_activities::windows::FindWindow;
 use windlass_cluster::Cluster;
 use windlass_cluster::lease::Taking;
-use windlass_engine::control::{Request, What};
+use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::JournalError;
 use windlass_engine::view::{RunView, StepKind};
 use windlass_engine::{Activity as _, Json, OpenCommand, OpenRun, RunId};
@@ -182,12 +182,12 @@ impl Resumption<'_> {
     fn unpark_and_approve(&self, session: &mut Session, run: &OpenRun) -> Result<(), Failure> {
         let mut record = |action| session.record(&user_request(run.run, self.options.reason.clone(), action));
         if run.parked.is_some() {
-            record(What::Unpark)?;
+            record(Action::Unpark)?;
         }
         if self.options.approve_all {
             let plan = self.journal.plan_of(run.run).map(|plan| plan.digest);
             for gate in undecided_gates(&self.journal, run.run) {
-                record(What::Approve { gate, in_advance: true, seen: None, plan: plan.clone() })?;
+                record(Action::Approve { gate, in_advance: true, seen: None, plan: plan.clone() })?;
             }
         }
         Ok(())
@@ -209,7 +209,7 @@ fn window_override(journal: &JournalView, run: RunId, options: &ResumeOptions) -
     let signal = Override { step: searched.step, reason: options.reason.clone().unwrap_or_default() };
     let payload = Json::of(&signal)
         .map_err(|e| Failure::new(FailureClass::Failed, format!("the override can't be recorded: {e}"), "retry"))?;
-    Ok(user_request(run, options.reason.clone(), What::Signal { signal: WINDOW_SIGNAL.to_owned(), payload }))
+    Ok(user_request(run, options.reason.clone(), Action::Signal { signal: WINDOW_SIGNAL.to_owned(), payload }))
 }
 
 /// A person's pause is not lifted in passing.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use windlass_cluster::{Cluster, Settings};
-use windlass_engine::control::{Request, What};
+use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::{JournalError, private, refuse_newer};
 use windlass_engine::{Clock, Json, RunId};
 use windlass_workflows::Plan;
@@ -105,7 +105,7 @@ impl Starter {
     }
 
     fn requests(&self, run: RunId, prepared: &PreparedRun, options: &StartOptions) -> Result<[Request; 2], Failure> {
-        let start = What::Start {
+        let start = Action::Start {
             workflow: prepared.plan.workflow.clone(),
             revision: prepared.revision,
             build: BUILD.to_owned(),
@@ -143,12 +143,12 @@ struct PlanApproval {
 }
 
 /// Tells a run the plan that was agreed to, so that it stands in the history.
-fn plan_signal(plan: &Plan, shown: &str, reason: Option<String>) -> Result<What, Failure> {
+fn plan_signal(plan: &Plan, shown: &str, reason: Option<String>) -> Result<Action, Failure> {
     let seen = blake3::hash(shown.as_bytes()).to_hex()[..16].to_owned();
     let approved = PlanApproval { by: current_user(), reason, digest: plan.digest.clone(), seen };
     let payload = Json::of(&ApprovedPlan { plan, approved })
         .map_err(|e| Failure::new(FailureClass::Failed, format!("the plan can't be written as JSON: {e}"), "plan again"))?;
-    Ok(What::Signal { signal: PLAN_SIGNAL.to_owned(), payload })
+    Ok(Action::Signal { signal: PLAN_SIGNAL.to_owned(), payload })
 }
 
 /// The same seed is the same run, to the last bit of its id.

@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::task::{JoinHandle, JoinSet};
-use windlass_engine::control::{Request, What, text_digest};
+use windlass_engine::control::{Action, Request, text_digest};
 use windlass_engine::journal::{Journal as _, RecoveryNote};
 use windlass_engine::remote::Listener;
 use windlass_engine::{
-    Clock, Event, OpenRun, Registry, Scrutiny, Until, Update, Worker, WorkerError, WorkerHandle, WorkerOptions, WorkerReport,
+    Clock, DeterminismCheck, Event, OpenRun, Registry, Until, Update, Worker, WorkerError, WorkerHandle, WorkerOptions,
+    WorkerReport,
 };
 
 use crate::event::RunnerEvent;
@@ -70,7 +71,7 @@ impl Session {
             only: self.only,
             leave: self.excluded.clone(),
             epoch: self.resources.ownership.as_ref().map(Ownership::epoch),
-            scrutiny: Scrutiny::default(),
+            scrutiny: DeterminismCheck::default(),
             barrier: self.resources.replica.as_ref().and_then(AttachedReplica::barrier),
             hook: None,
         }
@@ -130,9 +131,9 @@ async fn approve_all(handle: WorkerHandle, clock: Arc<dyn Clock>) {
         let (run, by) = (record.run, "rehearsal".to_owned());
         if let Event::GateOpened { gate, text, .. } = &record.event {
             clock.sleep_until(record.at.plus(APPROVAL_DELAY)).await;
-            let what = What::Approve { gate: gate.clone(), in_advance: false, seen: Some(text_digest(text)), plan: None };
+            let what = Action::Approve { gate: gate.clone(), in_advance: false, seen: Some(text_digest(text)), plan: None };
             // One that was approved in advance is open no longer.
-            let _ = handle.tell(Request { run, by, reason: Some("approved by the rehearsal".to_owned()), what }).await;
+            let _ = handle.send(Request { run, by, reason: Some("approved by the rehearsal".to_owned()), what }).await;
         }
     }
 }

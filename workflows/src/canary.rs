@@ -164,7 +164,7 @@ async fn drain(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<(Vec<NodeNa
         if ctx.run(CordonNode { node: name.clone() }).await?.ours {
             cordoned.push(name);
         } else {
-            ctx.give_back(cordon_key(&name));
+            ctx.mark_reverted(cordon_key(&name));
             notes.push(format!("node {name} was already cordoned"));
         }
     }
@@ -182,7 +182,7 @@ async fn drain(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<(Vec<NodeNa
 async fn uncordon(ctx: &WorkflowContext, cordoned: Vec<NodeName>) -> WorkflowResult<()> {
     for node in cordoned {
         match ctx.run(UncordonNode { node: node.clone() }).await? {
-            NodeUncordoned::Uncordoned | NodeUncordoned::NotOurs | NodeUncordoned::Gone => ctx.give_back(cordon_key(&node)),
+            NodeUncordoned::Uncordoned | NodeUncordoned::NotOurs | NodeUncordoned::Gone => ctx.mark_reverted(cordon_key(&node)),
         }
     }
     Ok(())

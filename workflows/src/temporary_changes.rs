@@ -167,7 +167,7 @@ impl TemporaryChanges {
     /// Notes that a pool was let go by its own step.
     pub(crate) fn mark_pool_released(&mut self, ctx: &WorkflowContext, pool: &PoolName) {
         if self.pools.remove(pool) {
-            ctx.give_back(pool_key(pool));
+            ctx.mark_reverted(pool_key(pool));
         }
     }
 
@@ -181,7 +181,7 @@ impl TemporaryChanges {
     /// Notes that a wave was given back by its own step.
     pub(crate) fn mark_wave_reverted(&mut self, ctx: &WorkflowContext, pool: &PoolName) {
         if self.waves.remove(pool).is_some() {
-            ctx.give_back(wave_key(pool));
+            ctx.mark_reverted(wave_key(pool));
         }
     }
 
@@ -194,13 +194,13 @@ impl TemporaryChanges {
                 HealthCheckResumed::Resumed
                 | HealthCheckResumed::AlreadyActive
                 | HealthCheckResumed::PausedByOther { .. }
-                | HealthCheckResumed::Gone => ctx.give_back(health_key(&name)),
+                | HealthCheckResumed::Gone => ctx.mark_reverted(health_key(&name)),
             }
         }
         while let Some(name) = self.node_health_checks.first().cloned() {
             ctx.run(ResumeNodeHealthCheck { name: name.clone() }).await?;
             self.node_health_checks.remove(&name);
-            ctx.give_back(node_health_key(&name));
+            ctx.mark_reverted(node_health_key(&name));
         }
         Ok(())
     }
@@ -227,13 +227,13 @@ impl TemporaryChanges {
         let mut behind = false;
         for pool in std::mem::take(&mut self.pools) {
             if self.found_paused.contains(&pool) && ctx.patched("found-paused-stays-paused") {
-                ctx.give_back(pool_key(&pool));
+                ctx.mark_reverted(pool_key(&pool));
                 notes.push(format!("Pool {pool} is still paused, as it was before this run."));
                 behind = true;
                 continue;
             }
             match ctx.run(ReturnPool { pool: pool.clone() }).await? {
-                PoolReturned::Returned | PoolReturned::AlreadyReturned | PoolReturned::Gone => ctx.give_back(pool_key(&pool)),
+                PoolReturned::Returned | PoolReturned::AlreadyReturned | PoolReturned::Gone => ctx.mark_reverted(pool_key(&pool)),
                 PoolReturned::Owed { .. } => behind = true,
             }
         }
@@ -264,7 +264,7 @@ impl TemporaryChanges {
         for (pool, wave) in std::mem::take(&mut self.waves) {
             let state = ctx.run(ReadWave { wave: wave.clone() }).await?;
             match revert_wave(ctx, state).await {
-                Ok(None) => ctx.give_back(wave_key(&pool)),
+                Ok(None) => ctx.mark_reverted(wave_key(&pool)),
                 Ok(Some(why)) => notes.push(format!("The nodes of wave {} stay in pool {pool}: {why}.", wave.name)),
                 // The rest is reverted all the same.
                 Err(WorkflowError::Activity { error, .. }) => {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
 use windlass_cluster::openstack::{Balancer, CallFailed, Cloud, Network, Resource, Router, SecurityGroup, SubnetPool};
 use windlass_cluster::shell::quote;
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck};
 
 use super::capture::{namespace_networks, needed_for, routed_by};
 use super::inventory::carries;
@@ -167,14 +167,15 @@ impl Activity for DeleteCloudObject {
         }
     }
 
-    async fn probe(&self, cx: ActivityContext<Cluster>) -> Result<Probe<CloudObjectGone>, ActivityError> {
+    async fn check_outcome(&self, cx: ActivityContext<Cluster>) -> Result<OutcomeCheck<CloudObjectGone>, ActivityError> {
         let evidence = format!("{} {} does not exist", self.kind, self.id);
         Ok(match self.look(&cx.world().cloud(&self.cloud).await?).await? {
-            None => {
-                Probe::Happened { output: CloudObjectGone { kept: false, already: false, evidence: evidence.clone() }, evidence }
-            }
-            Some(look) if look.state.is_empty() => Probe::DidNotHappen(format!("{} {} still exists", self.kind, self.id)),
-            Some(look) => Probe::DidNotHappen(format!("{} {} is {}", self.kind, self.id, look.state)),
+            None => OutcomeCheck::Happened {
+                output: CloudObjectGone { kept: false, already: false, evidence: evidence.clone() },
+                evidence,
+            },
+            Some(look) if look.state.is_empty() => OutcomeCheck::DidNotHappen(format!("{} {} still exists", self.kind, self.id)),
+            Some(look) => OutcomeCheck::DidNotHappen(format!("{} {} is {}", self.kind, self.id, look.state)),
         })
     }
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_cluster::views::{ClusterNetwork, DaemonSet, View as _};
 use windlass_cluster::{Cluster, Patch};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck};
 
 use super::settings::ClusterRange;
 use super::{CLUSTER, NetworkPlugin};
@@ -86,16 +86,16 @@ impl Activity for SwitchPlugin {
         Ok(PluginSwitched { network_type: set.spec.network_type })
     }
 
-    async fn probe(&self, cx: ActivityContext<Cluster>) -> Result<Probe<PluginSwitched>, ActivityError> {
+    async fn check_outcome(&self, cx: ActivityContext<Cluster>) -> Result<OutcomeCheck<PluginSwitched>, ActivityError> {
         let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
         let network_type = network.spec.network_type;
         let seen = format!("spec.networkType is {network_type}");
         Ok(if network_type == self.to.name() {
-            Probe::Happened { output: PluginSwitched { network_type }, evidence: seen }
+            OutcomeCheck::Happened { output: PluginSwitched { network_type }, evidence: seen }
         } else if network_type == self.from.name() {
-            Probe::DidNotHappen(seen)
+            OutcomeCheck::DidNotHappen(seen)
         } else {
-            Probe::CannotTell(seen)
+            OutcomeCheck::CannotTell(seen)
         })
     }
 }

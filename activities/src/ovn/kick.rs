@@ -11,7 +11,7 @@ use uuid::Uuid;
 use windlass_cluster::exec::Purpose;
 use windlass_cluster::views::Node;
 use windlass_cluster::{Cluster, Query};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind, Probe};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind, OutcomeCheck};
 
 use super::guard::{self, Act, counts};
 use super::look::{LOOKS, PAUSE, deployment, exec, look_at};
@@ -114,11 +114,11 @@ impl Activity for KickServer {
         }
     }
 
-    async fn probe(&self, cx: ActivityContext<Cluster>) -> Result<Probe<ServerKicked>, ActivityError> {
+    async fn check_outcome(&self, cx: ActivityContext<Cluster>) -> Result<OutcomeCheck<ServerKicked>, ActivityError> {
         Ok(match self.settle(&cx).await? {
-            Settled::Gone(evidence) => Probe::Happened { output: ServerKicked { evidence: evidence.clone() }, evidence },
-            Settled::Still(seen) => Probe::DidNotHappen(seen),
-            Settled::NotYet(seen) => Probe::CannotTell(seen),
+            Settled::Gone(evidence) => OutcomeCheck::Happened { output: ServerKicked { evidence: evidence.clone() }, evidence },
+            Settled::Still(seen) => OutcomeCheck::DidNotHappen(seen),
+            Settled::NotYet(seen) => OutcomeCheck::CannotTell(seen),
         })
     }
 }

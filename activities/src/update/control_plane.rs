@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_cluster::views::{ClusterVersion, HistoryEntry};
 use windlass_cluster::{Cluster, Patch, Snapshot, retry_on_conflict};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe, Timestamp};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck, Timestamp};
 
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Verdict, acceptance_limit, control_plane_done};
@@ -162,15 +162,15 @@ impl Activity for RequestUpdate {
         Ok(UpdateRequested { release: self.release, evidence })
     }
 
-    async fn probe(&self, cx: ActivityContext<Cluster>) -> Result<Probe<UpdateRequested>, ActivityError> {
+    async fn check_outcome(&self, cx: ActivityContext<Cluster>) -> Result<OutcomeCheck<UpdateRequested>, ActivityError> {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
         Ok(match self.standing(&version) {
             Standing::Ours(evidence) => {
                 let output = UpdateRequested { release: self.release.clone(), evidence: evidence.clone() };
-                Probe::Happened { output, evidence }
+                OutcomeCheck::Happened { output, evidence }
             }
-            Standing::Untouched(evidence) => Probe::DidNotHappen(evidence),
-            Standing::Foreign(evidence) => Probe::CannotTell(evidence),
+            Standing::Untouched(evidence) => OutcomeCheck::DidNotHappen(evidence),
+            Standing::Foreign(evidence) => OutcomeCheck::CannotTell(evidence),
         })
     }
 }

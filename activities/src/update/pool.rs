@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::{MachineConfigPool, Node, View as _};
 use windlass_cluster::{Cluster, Patch, PoolName, Query, RenderedConfig, Snapshot, membership};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe, Timestamp};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck, Timestamp};
 
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Verdict, pool_rolled_out};
@@ -246,12 +246,12 @@ impl Activity for ReleasePool {
         Ok(PoolReleased { pool: PoolState::of(&released) })
     }
 
-    async fn probe(&self, cx: ActivityContext<Cluster>) -> Result<Probe<PoolReleased>, ActivityError> {
+    async fn check_outcome(&self, cx: ActivityContext<Cluster>) -> Result<OutcomeCheck<PoolReleased>, ActivityError> {
         let pool: Option<MachineConfigPool> = cx.world().get(None, self.pool.as_str()).await?;
         Ok(match pool {
-            None => Probe::CannotTell(format!("pool {} no longer exists", self.pool)),
-            Some(pool) if pool.spec.paused => Probe::DidNotHappen(format!("pool {} is paused", self.pool)),
-            Some(pool) => Probe::Happened {
+            None => OutcomeCheck::CannotTell(format!("pool {} no longer exists", self.pool)),
+            Some(pool) if pool.spec.paused => OutcomeCheck::DidNotHappen(format!("pool {} is paused", self.pool)),
+            Some(pool) => OutcomeCheck::Happened {
                 output: PoolReleased { pool: PoolState::of(&pool) },
                 evidence: format!("pool {} is not paused and is moving from {} to {}", self.pool, self.was, target(&pool)),
             },

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use windlass_cluster::Cluster;
 use windlass_cluster::testing::{Fault, POOLS, Server, VERSIONS, attempt, run};
 use windlass_cluster::views::{ConfigMap, MachineHealthCheck, NodeHealthCheck};
-use windlass_engine::{Activity, FailureKind, Probe};
+use windlass_engine::{Activity, FailureKind, OutcomeCheck};
 
 use crate::testing::release;
 use crate::update::admin_ack::{AcknowledgeGate, Gate, GateAcknowledged};
@@ -120,10 +120,10 @@ async fn an_update_in_doubt_is_found_by_its_probe() {
         let outcome = request.clone().run(cx.clone()).await;
         assert_eq!(outcome.is_err(), fault.is_some());
         meddle(&server);
-        let shown = match request.probe(cx).await.unwrap() {
-            Probe::Happened { evidence, .. } => format!("happened: {evidence}"),
-            Probe::DidNotHappen(seen) => format!("did not happen: {seen}"),
-            Probe::CannotTell(seen) => format!("cannot tell: {seen}"),
+        let shown = match request.check_outcome(cx).await.unwrap() {
+            OutcomeCheck::Happened { evidence, .. } => format!("happened: {evidence}"),
+            OutcomeCheck::DidNotHappen(seen) => format!("did not happen: {seen}"),
+            OutcomeCheck::CannotTell(seen) => format!("cannot tell: {seen}"),
         };
         assert_eq!(shown, expect);
     };
@@ -176,10 +176,10 @@ async fn a_release_in_doubt_is_found_by_its_probe() {
         server.fail_next(&Method::PATCH, fault);
         let release = ReleasePool { pool: "worker".into(), was: "rendered-worker-r0".into() };
         assert!(release.clone().run(cx.clone()).await.is_err());
-        let found = match release.probe(cx).await.unwrap() {
-            Probe::Happened { .. } => Some(true),
-            Probe::DidNotHappen(_) => Some(false),
-            Probe::CannotTell(_) => None,
+        let found = match release.check_outcome(cx).await.unwrap() {
+            OutcomeCheck::Happened { .. } => Some(true),
+            OutcomeCheck::DidNotHappen(_) => Some(false),
+            OutcomeCheck::CannotTell(_) => None,
         };
         assert_eq!(found, expect);
     };

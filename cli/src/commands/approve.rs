@@ -2,7 +2,7 @@
 
 use windlass_cluster::shell::quote;
 use windlass_engine::RunId;
-use windlass_engine::control::{What, text_digest};
+use windlass_engine::control::{Action, text_digest};
 use windlass_engine::view::GateView;
 use windlass_runner::{Failure, FailureClass, JournalView, local_time, user_request};
 
@@ -60,7 +60,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         }
     }
     let seen = args.digest.map(|digest| digest.trim().to_ascii_lowercase()).or(shown);
-    let what = What::Approve { gate: gate.clone(), in_advance: false, seen, plan: args.plan };
+    let what = Action::Approve { gate: gate.clone(), in_advance: false, seen, plan: args.plan };
     let delivery = app.runner.send(user_request(run, args.reason, what), &app.clock()).await?;
     app.ui.info(&format!("run {run:#}: gate {gate} approved"));
     steer::print_next(app, run, delivery);

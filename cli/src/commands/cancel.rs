@@ -1,6 +1,6 @@
 //! `windlass cancel`
 
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 
 use crate::app::App;
 use crate::exit::Outcome;
@@ -18,5 +18,5 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let run = app.runner.view()?.resolve_or_open(args.run.as_deref())?;
-    steer::send(app, run, args.reason, What::Cancel, "cancellation recorded").await
+    steer::send(app, run, args.reason, Action::Cancel, "cancellation recorded").await
 }

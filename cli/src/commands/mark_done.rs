@@ -1,7 +1,7 @@
 //! `windlass mark-done`
 
 use windlass_engine::Json;
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_runner::Failure;
 
 use crate::app::App;
@@ -34,7 +34,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let output = args.result.as_deref().map(json).transpose()?;
     let (run, step) = RequestTarget::step(&app.runner.view()?, &args.run, args.step.as_deref())?;
     let done = format!("step {step} marked as done");
-    let what = What::MarkDone { step, evidence: args.evidence, output };
+    let what = Action::MarkDone { step, evidence: args.evidence, output };
     steer::send(app, run, Some(args.reason), what, &done).await
 }
 

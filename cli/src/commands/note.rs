@@ -1,6 +1,6 @@
 //! `windlass note`
 
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_runner::Failure;
 
 use crate::app::App;
@@ -23,5 +23,5 @@ pub(crate) struct Args {
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let RequestTarget { run, part } = RequestTarget::of(&app.runner.view()?, Some(&args.run), args.text.as_deref())?;
     let text = part.ok_or_else(|| Failure::usage("the note has no text", format!("windlass note {run:#} '…'")))?;
-    steer::send(app, run, None, What::Note { text }, "note added").await
+    steer::send(app, run, None, Action::Note { text }, "note added").await
 }

@@ -1,6 +1,6 @@
 //! `windlass pause`
 
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 
 use crate::app::App;
 use crate::exit::Outcome;
@@ -19,5 +19,5 @@ pub(crate) struct Args {
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let run = app.runner.view()?.resolve_or_open(args.run.as_deref())?;
     let done = format!("paused; `windlass unpause {run:#}` lifts the pause");
-    steer::send(app, run, Some(args.reason), What::Pause, &done).await
+    steer::send(app, run, Some(args.reason), Action::Pause, &done).await
 }

@@ -1,7 +1,7 @@
 //! `windlass reject`
 
 use windlass_cluster::shell::quote;
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_runner::local_time;
 
 use crate::app::App;
@@ -41,5 +41,5 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         gate.name.clone()
     };
     let done = format!("gate {gate} rejected");
-    steer::send(app, run, args.reason, What::Reject { gate }, &done).await
+    steer::send(app, run, args.reason, Action::Reject { gate }, &done).await
 }

@@ -52,7 +52,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         app.ui.info("nothing was changed");
         return Ok(Exit::NeedsPerson);
     }
-    let repaired = repair.carry_out(&current_user(), clock.now())?;
+    let repaired = repair.apply(&current_user(), clock.now())?;
     print_object(app, &loss, Some(&repaired))?;
     app.ui.info(&format!(
         "repaired: the journal ends after record {}; the files from {} on were moved to {}",

@@ -1,6 +1,6 @@
 //! `windlass set-timeout`
 
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_runner::Failure;
 
 use crate::app::App;
@@ -27,6 +27,6 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let (first, second) = (named.first().map_or("", String::as_str), named.get(1).map(String::as_str));
     let (run, step) = RequestTarget::step(&app.runner.view()?, first, second)?;
     let done = format!("the timeout of step {step} is now {}", format::duration(timeout));
-    let what = What::SetTimeout { step, seconds: timeout.as_secs() };
+    let what = Action::SetTimeout { step, seconds: timeout.as_secs() };
     steer::send(app, run, Some(args.reason), what, &done).await
 }

@@ -1,6 +1,6 @@
 //! `windlass skip`
 
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 
 use crate::app::App;
 use crate::args::target::RequestTarget;
@@ -28,5 +28,5 @@ pub(crate) struct Args {
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let (run, step) = RequestTarget::step(&app.runner.view()?, &args.run, args.step.as_deref())?;
     let done = format!("step {step} skipped");
-    steer::send(app, run, Some(args.reason), What::Skip { step }, &done).await
+    steer::send(app, run, Some(args.reason), Action::Skip { step }, &done).await
 }

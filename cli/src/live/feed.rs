@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use windlass_engine::control::Request;
-use windlass_engine::remote::{Heard, Watch};
+use windlass_engine::remote::{Watch, WorkerEvent};
 use windlass_engine::{Clock, Update, WorkerHandle};
 use windlass_runner::{Failure, Runner};
 
@@ -19,11 +19,11 @@ pub(crate) enum Feed {
 
 impl Feed {
     /// The next news; `None` when the worker has gone.
-    pub(super) async fn next(&mut self) -> Option<Heard> {
+    pub(super) async fn next(&mut self) -> Option<WorkerEvent> {
         match self {
             Self::Local(updates) => match updates.recv().await {
-                Ok(update) => Some(Heard::Update(update)),
-                Err(RecvError::Lagged(missed)) => Some(Heard::Missed(missed)),
+                Ok(update) => Some(WorkerEvent::Update(update)),
+                Err(RecvError::Lagged(missed)) => Some(WorkerEvent::Missed(missed)),
                 Err(RecvError::Closed) => None,
             },
             Self::Remote(watch) => watch.next().await.ok().flatten(),
@@ -53,7 +53,7 @@ pub(super) fn stop(sink: &RequestSink) -> bool {
 /// Passes a request on.
 pub(super) async fn deliver(sink: &RequestSink, request: Request) -> Result<(), Failure> {
     match sink {
-        RequestSink::Local(handle) => match handle.tell(request).await {
+        RequestSink::Local(handle) => match handle.send(request).await {
             // Decided by somebody else in this very moment.
             Ok(Ok(()) | Err(_)) | Err(_) => Ok(()),
         },

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::time::MissedTickBehavior;
-use windlass_engine::remote::Heard;
+use windlass_engine::remote::WorkerEvent;
 use windlass_engine::view::RunView;
 use windlass_engine::{Clock, CommandId, Progress, Record, RunId, Timestamp, Update};
 use windlass_runner::{ActiveWorker, Failure, JournalView, local_time};
@@ -252,16 +252,16 @@ impl<'a> LiveView<'a> {
         }
     }
 
-    fn on_event(&mut self, event: Heard) {
+    fn on_event(&mut self, event: WorkerEvent) {
         match event {
-            Heard::Update(Update::Recorded(record)) => self.record(&record),
-            Heard::Update(Update::Progress(progress)) => self.progress(&progress),
-            Heard::Update(Update::Status { run, text }) => {
+            WorkerEvent::Update(Update::Recorded(record)) => self.record(&record),
+            WorkerEvent::Update(Update::Progress(progress)) => self.progress(&progress),
+            WorkerEvent::Update(Update::Status { run, text }) => {
                 if let Some(board) = self.boards.get_mut(&run) {
                     board.status = Some(text);
                 }
             }
-            Heard::Missed(_) => self.catch_up(),
+            WorkerEvent::Missed(_) => self.catch_up(),
         }
     }
 
@@ -372,7 +372,7 @@ impl<'a> LiveView<'a> {
     fn settled(&self) -> bool {
         let settled = |board: &WatchedRun| {
             let state = &board.view.state;
-            state.ended.is_some() || state.stands_still() || (state.waits_for_people() && !self.ui.asks)
+            state.ended.is_some() || state.is_suspended() || (state.needs_input() && !self.ui.asks)
         };
         !self.boards.is_empty() && self.boards.values().all(settled)
     }
@@ -380,7 +380,7 @@ impl<'a> LiveView<'a> {
     fn drain(&mut self, feed: &mut Feed) {
         if let Feed::Local(updates) = feed {
             while let Ok(update) = updates.try_recv() {
-                self.on_event(Heard::Update(update));
+                self.on_event(WorkerEvent::Update(update));
             }
         }
         // What was recorded while winding down was told to nobody.

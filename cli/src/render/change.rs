@@ -1,16 +1,16 @@
 //! A temporary change in words: what is changed, and how to revert it by hand.
 
-use windlass_engine::HeldChange;
+use windlass_engine::PendingRevert;
 
 use crate::output::format;
 
 /// What is changed: `pool infra is paused`.
-pub(crate) fn describe(change: &HeldChange) -> String {
+pub(crate) fn describe(change: &PendingRevert) -> String {
     format!("{}{}", split(&change.text).0, format::was(&change.prior))
 }
 
 /// The same with the way to revert it; the command has a line of its own, so that it can be copied.
-pub(crate) fn with_revert_command(change: &HeldChange) -> Vec<String> {
+pub(crate) fn with_revert_command(change: &PendingRevert) -> Vec<String> {
     let mut lines = vec![describe(change)];
     if let Some((how, command)) = split(&change.text).1 {
         lines.extend([format!("  {how}:"), format!("  {command}")]);
@@ -19,7 +19,7 @@ pub(crate) fn with_revert_command(change: &HeldChange) -> Vec<String> {
 }
 
 /// The same for a run that has ended.
-pub(crate) fn not_reverted(change: &HeldChange) -> Vec<String> {
+pub(crate) fn not_reverted(change: &PendingRevert) -> Vec<String> {
     let mut lines = with_revert_command(change);
     lines[0].insert_str(0, "not reverted: ");
     lines
@@ -48,7 +48,7 @@ mod tests {
     fn a_command_stands_alone() {
         let check = |text: &str, prior: &serde_json::Value, expect: &[&str]| {
             let since = Timestamp::from_micros(0);
-            let change = HeldChange { text: text.to_owned(), prior: Json::of(prior).unwrap(), since };
+            let change = PendingRevert { text: text.to_owned(), prior: Json::of(prior).unwrap(), since };
             assert_eq!(with_revert_command(&change), expect);
         };
         let patch = "oc patch mcp/infra -p '{\"spec\":{\"paused\":false}}'";

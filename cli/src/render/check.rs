@@ -1,7 +1,7 @@
 //! Whether this build replays a run, and what it would say if not.
 
 use serde::Serialize;
-use windlass_engine::{Event, OpenCommand, OpenRun, Record, Registry, RunId, Scrutiny, replay_with};
+use windlass_engine::{DeterminismCheck, Event, OpenCommand, OpenRun, Record, Registry, RunId, replay_with};
 
 use crate::output::printable::visible;
 use crate::render::columns::columns;
@@ -39,7 +39,7 @@ impl ReplayCheck {
         let state = OpenRun::fold(&history)?;
         let build = history.iter().rev().find_map(built_by)?.to_owned();
         let (events, lacks) = (history.len(), lacks(&state, registry));
-        let message = match replay_with(history, registry, Scrutiny::Twice) {
+        let message = match replay_with(history, registry, DeterminismCheck::Twice) {
             Err(mismatch) => Some(mismatch.message),
             Ok(_) if lacks.is_empty() => None,
             Ok(_) => Some(format!(

@@ -2,7 +2,7 @@
 
 use windlass_cluster::shell::quote;
 use windlass_engine::journal::RecoveryNote;
-use windlass_engine::mirror::Adoptable;
+use windlass_engine::replica::Adoptable;
 use windlass_engine::{OpenRun, Timestamp};
 use windlass_runner::{RunnerEvent, local_time};
 

@@ -47,7 +47,7 @@ pub(crate) fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explana
     if let Some(end) = &view.state.ended {
         return ended(details, end);
     }
-    if view.state.stands_still() {
+    if view.state.is_suspended() {
         return suspended(details);
     }
     if view.status() == RunStatus::Waiting && view.open_gates().next().is_some() {

@@ -29,7 +29,7 @@ pub(crate) struct Leftover {
 impl Leftover {
     /// What a run has changed for a while.
     pub(crate) fn of_run(run: &OpenRun) -> Vec<Self> {
-        let of = |(key, held): (&String, &windlass_engine::HeldChange)| Self {
+        let of = |(key, held): (&String, &windlass_engine::PendingRevert)| Self {
             run: run.run,
             workflow: run.workflow.clone(),
             state: RunStatus::of(run),

@@ -7,7 +7,7 @@ use console::Style;
 use windlass_activities::condition::HELD_UP;
 use windlass_activities::update::deadline::ReadDeadlines;
 use windlass_engine::{
-    Activity as _, CommandId, Effect, Event, HeldChange, Json, OpenRun, ParkReason, ProbeVerdict, Record, Timestamp,
+    Activity as _, CommandId, Effect, Event, Json, OpenRun, OutcomeVerdict, ParkReason, PendingRevert, Record, Timestamp,
 };
 use windlass_runner::{local_time, plan_in};
 use windlass_workflows::{Override, WINDOW_SIGNAL};
@@ -246,8 +246,8 @@ impl Logbook {
             }
             Event::ActivityProbed { command, verdict, evidence, .. } => {
                 let verdict = match verdict {
-                    ProbeVerdict::DidNotHappen => "it did not take effect",
-                    ProbeVerdict::CannotTell => "its outcome is still unknown",
+                    OutcomeVerdict::DidNotHappen => "it did not take effect",
+                    OutcomeVerdict::CannotTell => "its outcome is still unknown",
                 };
                 (Tone::Plain, format!("checked {}: {verdict} ({evidence})", self.summary(command.0)))
             }
@@ -302,7 +302,7 @@ impl Logbook {
             }
             Event::PatchMarked { patch, .. } if self.detailed => (Tone::Dim, format!("workflow patch: {patch}")),
             Event::ChangeHeld { key, text, prior, .. } => {
-                let held = HeldChange { text: text.clone(), prior: prior.clone(), since: record.at };
+                let held = PendingRevert { text: text.clone(), prior: prior.clone(), since: record.at };
                 let key = self.detail(|| format!(" [{key}]"));
                 (Tone::Plain, format!("temporary change: {}{key}", change::describe(&held)))
             }

@@ -1,6 +1,6 @@
 //! What a person can do about a run right now: look at the cause and remove it, then commands. What the engine would refuse is not offered.
 
-use windlass_engine::control::{Grounds, Refusal, Request, What, decide};
+use windlass_engine::control::{Action, DecisionContext, Refusal, Request, decide};
 use windlass_engine::view::{StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Event, ParkReason};
 
@@ -86,7 +86,7 @@ fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<String> {
     let mut options = Vec::new();
     // A wait without a worker starts again with the next one.
     let cut_off = step.state == StepState::Running && details.worker.is_none();
-    if !cut_off && fits(details, What::Retry { step: name() }).is_ok() {
+    if !cut_off && fits(details, Action::Retry { step: name() }).is_ok() {
         let effect = match step.state {
             StepState::InDoubt => "checks again now whether it took effect",
             StepState::RetryDue { .. } => "tries again now",
@@ -103,7 +103,7 @@ fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<String> {
         options.push(option(&named("skip", ""), "marks the step as done without running it; later steps rely on it"));
     }
     let attest = |output: Option<&str>| format!(" --evidence '…'{}", output.unwrap_or_default());
-    match fits(details, What::MarkDone { step: name(), evidence: "…".to_owned(), output: None }) {
+    match fits(details, Action::MarkDone { step: name(), evidence: "…".to_owned(), output: None }) {
         Ok(_) => options.push(option(
             &named("mark-done", &attest(None)),
             "marks the step as done, with your evidence on record; later steps rely on it",
@@ -114,7 +114,7 @@ fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<String> {
         }
         Err(_) => {}
     }
-    if fits(details, What::SetTimeout { step: name(), seconds: 1 }).is_ok() {
+    if fits(details, Action::SetTimeout { step: name(), seconds: 1 }).is_ok() {
         options.push(option(&named("set-timeout", " 2h"), "sets the timeout of each attempt"));
     }
     options
@@ -123,15 +123,15 @@ fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<String> {
 /// A timer beside something else is the end of that: skipping it would end the wait, not the thing.
 fn may_be_skipped(details: &RunDetails<'_>, step: &StepView) -> bool {
     let beside = matches!(step.kind, StepKind::Timer { .. }) && details.view.current().count() > 1;
-    !beside && fits(details, What::Skip { step: step.command.to_string() }).is_ok()
+    !beside && fits(details, Action::Skip { step: step.command.to_string() }).is_ok()
 }
 
 /// Asks the engine, as the command would.
-fn fits(details: &RunDetails<'_>, what: What) -> Result<Vec<Event>, Refusal> {
+fn fits(details: &RunDetails<'_>, what: Action) -> Result<Vec<Event>, Refusal> {
     let state = &details.view.state;
     let driven = details.worker.is_some();
     let began = |command: CommandId| details.view.step(command).is_some_and(|step| step.state == StepState::Running);
-    let grounds = Grounds { registry: details.registry, under_way: &|command| driven && began(command) };
+    let grounds = DecisionContext { registry: details.registry, under_way: &|command| driven && began(command) };
     let request = Request { run: state.run, by: String::new(), reason: Some("…".to_owned()), what };
     decide(Some(state), &request, &grounds)
 }

@@ -59,7 +59,7 @@ impl RunDetails<'_> {
             None => (None, None),
         };
         let schedule = RunSchedule::of(view);
-        let held = |(key, change): (&String, &windlass_engine::HeldChange)| json!({"key": key, "text": change.text, "prior": change.prior.to_value(), "since": format::rfc3339(change.since)});
+        let held = |(key, change): (&String, &windlass_engine::PendingRevert)| json!({"key": key, "text": change.text, "prior": change.prior.to_value(), "since": format::rfc3339(change.since)});
         Object {
             row: ListedRun::of(&view.state),
             ended_at: view.ended_at.map(format::rfc3339),
@@ -137,7 +137,7 @@ impl RunDetails<'_> {
         deadlines.extend(self.situation().next_check().filter(|_| ui.verbose()));
         section("deadlines", deadlines);
         section("temporary changes (will be reverted)", self.held());
-        if self.view.state.stands_still() {
+        if self.view.state.is_suspended() {
             section(if self.view.state.parked.is_some() { "parked" } else { "paused" }, parked::explain(&self.view.state));
             let lines = options::of_run(self).into_iter().flat_map(|line| options::lay_out(&line, width.saturating_sub(2)));
             section("next", lines.collect());
@@ -266,7 +266,7 @@ impl RunDetails<'_> {
             }
         }];
         match step.state {
-            StepState::RetryDue { due_at } if !self.view.state.stands_still() => {
+            StepState::RetryDue { due_at } if !self.view.state.is_suspended() => {
                 lines.push(format!("  next attempt at {}", local_time::moment(due_at)));
             }
             StepState::InDoubt => lines.push("  interrupted: it may or may not have taken effect".to_owned()),
@@ -310,7 +310,7 @@ impl RunDetails<'_> {
 
     fn held(&self) -> Vec<String> {
         let is_over = self.view.state.ended.is_some();
-        let lines = |held: &windlass_engine::HeldChange| {
+        let lines = |held: &windlass_engine::PendingRevert| {
             let since = format!("{}, since {}", change::describe(held), local_time::moment(held.since));
             // An open run reverts it; by hand that would only be in its way.
             let way_back = change::with_revert_command(held).into_iter().skip(1).filter(move |_| is_over);

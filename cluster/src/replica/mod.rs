@@ -12,7 +12,7 @@ mod target;
 pub use read::read_cluster;
 pub use target::ClusterMirror;
 
-use windlass_engine::mirror::MirrorError;
+use windlass_engine::replica::ReplicaError;
 
 use crate::error::{CallError, Failure};
 
@@ -23,21 +23,21 @@ pub const CHUNK_BYTES: usize = 64 << 10;
 pub const MOST_CHUNKS: u32 = 128;
 
 /// What a call's end means for the mirror.
-fn in_words(error: &CallError) -> MirrorError {
+fn in_words(error: &CallError) -> ReplicaError {
     if error.is_forbidden() {
         let permission = error.call.permission();
-        return MirrorError::trouble(format!(
+        return ReplicaError::trouble(format!(
             "permission missing: {permission}; `windlass rbac WORKFLOW --mirror cluster` prints the roles that this login needs"
         ));
     }
     match &error.failure {
         // Whoever lost the cluster has no business in it, the mirror included.
-        Failure::Fenced(_) => MirrorError::refused(error),
+        Failure::Fenced(_) => ReplicaError::refused(error),
         Failure::Answered { .. }
         | Failure::NotSent(_)
         | Failure::Lost(_)
         | Failure::TimedOut(_)
         | Failure::NoCredentials(_)
-        | Failure::Unreadable(_) => MirrorError::trouble(error),
+        | Failure::Unreadable(_) => ReplicaError::trouble(error),
     }
 }

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use windlass_engine::mirror::{Chunk, ChunkDigest, ChunkError, MirrorError, events};
+use windlass_engine::replica::{Chunk, ChunkDigest, ChunkError, ReplicaError, events};
 use windlass_engine::{Record, RunId};
 
 use crate::text::hex;
@@ -116,12 +116,12 @@ fn short(id: &str) -> String {
 
 /// The parts of a Secret that change with what it holds.
 pub(super) trait Content {
-    fn parts(&self, journal: &str) -> Result<Value, MirrorError>;
+    fn parts(&self, journal: &str) -> Result<Value, ReplicaError>;
     fn name(&self, journal: &str) -> String;
 }
 
 impl Content for Chunk {
-    fn parts(&self, _journal: &str) -> Result<Value, MirrorError> {
+    fn parts(&self, _journal: &str) -> Result<Value, ReplicaError> {
         let annotations = json!({
             RUN: self.run, CHUNK: self.number.to_string(), DIGEST: hex(&self.digest()),
         });
@@ -134,8 +134,8 @@ impl Content for Chunk {
 }
 
 impl Content for About {
-    fn parts(&self, journal: &str) -> Result<Value, MirrorError> {
-        let text = serde_json::to_vec(self).map_err(MirrorError::trouble)?;
+    fn parts(&self, journal: &str) -> Result<Value, ReplicaError> {
+        let text = serde_json::to_vec(self).map_err(ReplicaError::trouble)?;
         let digest = about_digest(journal, &text);
         Ok(json!({"metadata": {"annotations": {DIGEST: digest}}, "data": {ABOUT_KEY: STANDARD.encode(&text)}}))
     }
@@ -146,7 +146,7 @@ impl Content for About {
 }
 
 /// The whole of a Secret that does not exist yet.
-pub(super) fn created(journal: &str, content: &impl Content) -> Result<Value, MirrorError> {
+pub(super) fn created(journal: &str, content: &impl Content) -> Result<Value, ReplicaError> {
     let mut object = content.parts(journal)?;
     object["apiVersion"] = json!("v1");
     object["kind"] = json!("Secret");
@@ -157,7 +157,7 @@ pub(super) fn created(journal: &str, content: &impl Content) -> Result<Value, Mi
 }
 
 /// A change that takes place only if nobody else made one.
-pub(super) fn changed(journal: &str, content: &impl Content, place: &Place) -> Result<Value, MirrorError> {
+pub(super) fn changed(journal: &str, content: &impl Content, place: &Place) -> Result<Value, ReplicaError> {
     let mut parts = content.parts(journal)?;
     parts["metadata"]["resourceVersion"] = json!(place.version);
     Ok(parts)
@@ -175,13 +175,13 @@ pub(super) struct Shelf {
 
 impl Shelf {
     /// Sorts the Secrets of a journal; what is missing, or is not as it was written, is named.
-    pub(super) fn of(journal: &str, secrets: &[Secret]) -> Result<Self, MirrorError> {
+    pub(super) fn of(journal: &str, secrets: &[Secret]) -> Result<Self, ReplicaError> {
         let name = about_name(journal);
         let mut by_name: BTreeMap<&str, &Secret> = secrets.iter().map(|secret| (secret.name(), secret)).collect();
         let Some(secret) = by_name.remove(name.as_str()) else {
             return match by_name.keys().next() {
                 None => Ok(Self { about: None, runs: BTreeMap::new(), leftovers: Vec::new() }),
-                Some(other) => Err(MirrorError::refused(format!("secret {name} is missing, though {other} is there"))),
+                Some(other) => Err(ReplicaError::refused(format!("secret {name} is missing, though {other} is there"))),
             };
         };
         let about = about(journal, secret)?;
@@ -191,7 +191,7 @@ impl Shelf {
             for number in 1..=*count {
                 let name = chunk_name(journal, *run, number);
                 let Some(secret) = by_name.remove(name.as_str()) else {
-                    return Err(MirrorError::refused(format!("secret {name} is missing")));
+                    return Err(ReplicaError::refused(format!("secret {name} is missing")));
                 };
                 let before = chunks.last().map_or(ChunkDigest::default(), |last| last.what.digest());
                 let chunk = chunk(secret, *run, number, before)?;
@@ -206,20 +206,20 @@ impl Shelf {
     }
 
     /// The events of all runs that are kept; of each run in order.
-    pub(super) fn records(&self, journal: &str) -> Result<Vec<Record>, MirrorError> {
+    pub(super) fn records(&self, journal: &str) -> Result<Vec<Record>, ReplicaError> {
         let mut records = Vec::new();
         for (run, chunks) in &self.runs {
             let chunks: Vec<Chunk> = chunks.iter().map(|kept| kept.what.clone()).collect();
             records.extend(events(*run, &chunks).map_err(|ChunkError { number, detail }| {
-                MirrorError::refused(format!("secret {} can't be used: {detail}", chunk_name(journal, *run, number)))
+                ReplicaError::refused(format!("secret {} can't be used: {detail}", chunk_name(journal, *run, number)))
             })?);
         }
         Ok(records)
     }
 }
 
-fn about(journal: &str, secret: &Secret) -> Result<About, MirrorError> {
-    let bad = |why: &str| MirrorError::refused(format!("secret {} {why}", secret.name()));
+fn about(journal: &str, secret: &Secret) -> Result<About, ReplicaError> {
+    let bad = |why: &str| ReplicaError::refused(format!("secret {} {why}", secret.name()));
     let text = decoded(secret, ABOUT_KEY)?;
     if secret.annotation(DIGEST) != Some(about_digest(journal, &text).as_str()) {
         return Err(bad(EDITED));
@@ -231,20 +231,20 @@ fn about(journal: &str, secret: &Secret) -> Result<About, MirrorError> {
     serde_json::from_slice(&text).map_err(|error| bad(&format!("can't be parsed: {error}")))
 }
 
-fn chunk(secret: &Secret, run: RunId, number: u32, before: ChunkDigest) -> Result<Chunk, MirrorError> {
+fn chunk(secret: &Secret, run: RunId, number: u32, before: ChunkDigest) -> Result<Chunk, ReplicaError> {
     let chunk = Chunk { run, number, before, text: decoded(secret, KEY)? };
     if secret.annotation(DIGEST) == Some(hex(&chunk.digest()).as_str()) {
         return Ok(chunk);
     }
-    Err(MirrorError::refused(format!("secret {} {EDITED}", secret.name())))
+    Err(ReplicaError::refused(format!("secret {} {EDITED}", secret.name())))
 }
 
 /// What is said of a Secret whose digest is another.
 const EDITED: &str = "was edited or moved";
 
-fn decoded(secret: &Secret, key: &str) -> Result<Vec<u8>, MirrorError> {
+fn decoded(secret: &Secret, key: &str) -> Result<Vec<u8>, ReplicaError> {
     let text = secret.data.get(key).map(String::as_str).unwrap_or_default();
-    STANDARD.decode(text).map_err(|_| MirrorError::refused(format!("secret {} {EDITED}", secret.name())))
+    STANDARD.decode(text).map_err(|_| ReplicaError::refused(format!("secret {} {EDITED}", secret.name())))
 }
 
 fn about_digest(journal: &str, text: &[u8]) -> String {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use tokio::time::Instant;
-use windlass_engine::mirror::{Chunk, Held, MirrorError, MirrorTarget, grow};
+use windlass_engine::replica::{Chunk, ReplicaContents, ReplicaError, ReplicaTarget, grow};
 use windlass_engine::{Record, RunId};
 
 use super::read::secrets;
@@ -48,11 +48,11 @@ impl ClusterMirror {
         Self { cluster: cluster.clone(), journal: journal.to_owned(), required: false, written: None, open: None }
     }
 
-    async fn read(&mut self, required: bool) -> Result<Held, MirrorError> {
+    async fn read(&mut self, required: bool) -> Result<ReplicaContents, ReplicaError> {
         let found = Shelf::of(&self.journal, &secrets(&self.cluster, Some(&self.journal)).await?)?;
-        let mut held = Held::default();
+        let mut held = ReplicaContents::default();
         for record in found.records(&self.journal)? {
-            held.absorb(&record).map_err(MirrorError::refused)?;
+            held.absorb(&record).map_err(ReplicaError::refused)?;
         }
         let about = match found.about {
             Some(Kept { what, place }) if what.required && !required => self.write(About { required, ..what }, &place).await?,
@@ -67,7 +67,7 @@ impl ClusterMirror {
         Ok(held)
     }
 
-    async fn store(&self, open: &mut Open, records: Vec<Record>) -> Result<(), MirrorError> {
+    async fn store(&self, open: &mut Open, records: Vec<Record>) -> Result<(), ReplicaError> {
         self.clear(open).await?;
         let mut by_run: BTreeMap<RunId, Vec<Record>> = BTreeMap::new();
         for record in records.into_iter().filter(|record| !open.about.what.let_go.contains(&record.run)) {
@@ -85,11 +85,11 @@ impl ClusterMirror {
     }
 
     /// Writes the events of one run: first what fits in its last chunk, then new ones, which do not count yet.
-    async fn add(&self, open: &mut Open, about: &mut About, run: RunId, records: &[Record]) -> Result<(), MirrorError> {
+    async fn add(&self, open: &mut Open, about: &mut About, run: RunId, records: &[Record]) -> Result<(), ReplicaError> {
         let growth = grow(run, open.last.get(&run).map(|last| &last.what), records, CHUNK_BYTES)?;
         let count = u32::try_from(growth.new.len()).unwrap_or(u32::MAX);
         if about.total().saturating_add(count) > MOST_CHUNKS {
-            return Err(MirrorError::trouble(format!(
+            return Err(ReplicaError::trouble(format!(
                 "it is full: {MOST_CHUNKS} secrets of {} KiB, all of them used by open runs",
                 CHUNK_BYTES >> 10
             )));
@@ -108,7 +108,7 @@ impl ClusterMirror {
     }
 
     /// Says what there is now, and removes what does not count any more.
-    async fn publish(&self, open: &mut Open, about: About) -> Result<(), MirrorError> {
+    async fn publish(&self, open: &mut Open, about: About) -> Result<(), ReplicaError> {
         if about == open.about.what {
             return Ok(());
         }
@@ -121,7 +121,7 @@ impl ClusterMirror {
         self.clear(open).await
     }
 
-    async fn clear(&self, open: &mut Open) -> Result<(), MirrorError> {
+    async fn clear(&self, open: &mut Open) -> Result<(), ReplicaError> {
         while let Some(place) = open.leftovers.last() {
             match self.cluster.delete::<Secret>(Some(NAMESPACE), &place.name, &place.uid).await {
                 Err(error) if !error.is_not_found() => return Err(in_words(&error)),
@@ -131,13 +131,13 @@ impl ClusterMirror {
         Ok(())
     }
 
-    async fn write<T: Content>(&self, what: T, place: &Place) -> Result<Kept<T>, MirrorError> {
+    async fn write<T: Content>(&self, what: T, place: &Place) -> Result<Kept<T>, ReplicaError> {
         let patch = Patch::Merge(changed(&self.journal, &what, place)?);
         let secret = self.cluster.patch::<Secret>(Some(NAMESPACE), &place.name, &patch).await;
         kept(what, secret)
     }
 
-    async fn create<T: Content>(&self, what: T) -> Result<Kept<T>, MirrorError> {
+    async fn create<T: Content>(&self, what: T) -> Result<Kept<T>, ReplicaError> {
         let object = created(&self.journal, &what)?;
         kept(what, self.cluster.create::<Secret>(Some(NAMESPACE), &object).await)
     }
@@ -151,17 +151,17 @@ impl ClusterMirror {
     }
 }
 
-impl MirrorTarget for ClusterMirror {
+impl ReplicaTarget for ClusterMirror {
     fn name(&self) -> String {
         "cluster".to_owned()
     }
 
-    fn open(&mut self, required: bool) -> BoxFuture<'_, Result<Held, MirrorError>> {
+    fn open(&mut self, required: bool) -> BoxFuture<'_, Result<ReplicaContents, ReplicaError>> {
         (self.open, self.required) = (None, required);
         self.read(required).boxed()
     }
 
-    fn let_go(&mut self, ended: BTreeSet<RunId>) -> BoxFuture<'_, Result<BTreeSet<RunId>, MirrorError>> {
+    fn release_ended(&mut self, ended: BTreeSet<RunId>) -> BoxFuture<'_, Result<BTreeSet<RunId>, ReplicaError>> {
         let open = self.open.take();
         async move {
             let mut open = open.ok_or_else(closed)?;
@@ -173,7 +173,7 @@ impl MirrorTarget for ClusterMirror {
         .boxed()
     }
 
-    fn vouch(&mut self) -> BoxFuture<'_, Result<(), MirrorError>> {
+    fn vouch(&mut self) -> BoxFuture<'_, Result<(), ReplicaError>> {
         let open = self.open.take();
         async move {
             let mut open = open.ok_or_else(closed)?;
@@ -185,7 +185,7 @@ impl MirrorTarget for ClusterMirror {
         .boxed()
     }
 
-    fn put(&mut self, records: Vec<Record>) -> BoxFuture<'_, Result<(), MirrorError>> {
+    fn put(&mut self, records: Vec<Record>) -> BoxFuture<'_, Result<(), ReplicaError>> {
         // Whatever goes wrong, it is opened and read again: what a lost answer did is not to be guessed.
         let open = self.open.take();
         async move {
@@ -199,11 +199,11 @@ impl MirrorTarget for ClusterMirror {
     }
 }
 
-fn closed() -> MirrorError {
-    MirrorError::trouble("it is not open")
+fn closed() -> ReplicaError {
+    ReplicaError::trouble("it is not open")
 }
 
-fn kept<T>(what: T, secret: Result<Secret, CallError>) -> Result<Kept<T>, MirrorError> {
+fn kept<T>(what: T, secret: Result<Secret, CallError>) -> Result<Kept<T>, ReplicaError> {
     let secret = secret.map_err(|error| in_words(&error))?;
     Ok(Kept { what, place: Place::of(&secret) })
 }

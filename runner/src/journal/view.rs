@@ -200,7 +200,7 @@ pub fn short_ids(runs: &[RunId]) -> Vec<String> {
 /// Whether a run should be under way and is driven by no worker: it was stopped, it crashed, or its machine was restarted.
 pub fn is_interrupted(run: &OpenRun, worker: Option<&LockOwner>) -> bool {
     // A worker records that it takes a run up; one that has not is there for another run.
-    worker.is_none_or(|worker| run.last_at < worker.since) && run.ended.is_none() && !run.waits_for_people()
+    worker.is_none_or(|worker| run.last_at < worker.since) && run.ended.is_none() && !run.needs_input()
 }
 
 /// The signal under which a run is told the plan that a person agreed to.

@@ -7,7 +7,7 @@ use windlass_activities::update::path::ResolvePath;
 use windlass_activities::update::target::ResolveTarget;
 use windlass_activities::windows::Calendar;
 use windlass_cluster::PoolName;
-use windlass_engine::foresee::{Deed, Foresight};
+use windlass_engine::dry_run::{DryRun, DryRunStep};
 use windlass_engine::secrets::scrub;
 use windlass_engine::{Activity as _, ActivityName, Json, Timestamp};
 use windlass_workflows::cluster_update::ClusterUpdate;
@@ -191,9 +191,9 @@ impl WorkflowInput {
 
     /// With what a run was foreseen to find.
     #[expect(clippy::wildcard_enum_match_arm, reason = "other results pin nothing")]
-    pub(crate) fn pinned(mut self, foresight: &Foresight) -> Self {
+    pub(crate) fn pinned(mut self, foresight: &DryRun) -> Self {
         for deed in &foresight.deeds {
-            let Deed::Activity { asked, result: Ok(output) } = &deed.what else { continue };
+            let DryRunStep::Activity { asked, result: Ok(output) } = &deed.what else { continue };
             let is = |name: ActivityName| asked.activity == name.as_str();
             match &mut self {
                 Self::Eus(input) if is(ResolvePath::NAME) => input.planned = output.to().ok(),

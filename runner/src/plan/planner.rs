@@ -7,7 +7,7 @@ use windlass_activities::update::estimate::{Estimates, ReadEstimates};
 use windlass_activities::update::inventory::{Inventory, ReadInventory};
 use windlass_activities::update::target::check_address;
 use windlass_cluster::{Cluster, cluster_name};
-use windlass_engine::foresee::Unforeseeable;
+use windlass_engine::dry_run::DryRunError;
 use windlass_engine::{ActivityError, Clock, Registry, Timestamp};
 use windlass_workflows::plan::{Outline, PlanSources, draft, outline, plan};
 use windlass_workflows::roles;
@@ -144,9 +144,9 @@ pub(super) fn refuse_bad_upstream(input: &WorkflowInput) -> Result<(), Failure> 
 }
 
 /// The update service that a person named does not answer: another channel on the cluster would not help.
-fn upstream_failure(input: &WorkflowInput, error: &Unforeseeable<ActivityError>) -> Option<Failure> {
+fn upstream_failure(input: &WorkflowInput, error: &DryRunError<ActivityError>) -> Option<Failure> {
     let named = input.terms()?.upstream.as_ref()?;
-    let Unforeseeable::Oracle(error) = error else { return None };
+    let DryRunError::Oracle(error) = error else { return None };
     let unread = ["no-graph", "no-list"].contains(&error.code.as_str());
     let message = error.message.split("; ").next().unwrap_or_default();
     unread.then(|| {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use windlass_cluster::Cluster;
-use windlass_engine::foresee::Unforeseeable;
+use windlass_engine::dry_run::DryRunError;
 use windlass_engine::{Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, RunId};
 
 use crate::failure::{Failure, FailureClass};
@@ -39,10 +39,10 @@ impl Survey<'_> {
     }
 }
 
-pub(super) fn draft_failure(error: Unforeseeable<ActivityError>) -> Failure {
+pub(super) fn draft_failure(error: DryRunError<ActivityError>) -> Failure {
     match error {
-        Unforeseeable::Oracle(error) => survey_failure(&error),
-        other @ (Unforeseeable::Broken(_) | Unforeseeable::Signal(_) | Unforeseeable::Endless(_)) => Failure::new(
+        DryRunError::Oracle(error) => survey_failure(&error),
+        other @ (DryRunError::Broken(_) | DryRunError::Signal(_) | DryRunError::Endless(_)) => Failure::new(
             FailureClass::Failed,
             format!("can't make a plan: {other}"),
             "this is a bug in windlass, please report it",

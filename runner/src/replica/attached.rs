@@ -8,7 +8,7 @@ use windlass_cluster::Cluster;
 use windlass_cluster::shell::quote;
 use windlass_engine::Clock;
 use windlass_engine::journal::DiskJournal;
-use windlass_engine::mirror::{Barrier, Demand, Follower, MirrorWatch, Selection};
+use windlass_engine::replica::{Barrier, BarrierCondition, Follower, ReplicaWatch, Selection};
 
 use super::configure::{RESPONSE_TIMEOUT, ReplicaSetup, sleep_real_time};
 use super::options::{IN_CLUSTER, ReplicaOptions};
@@ -24,7 +24,7 @@ const SAVED_EVERY: Duration = Duration::from_secs(1);
 pub(crate) struct AttachedReplica {
     dir: PathBuf,
     saved: SavedReplica,
-    watch: MirrorWatch,
+    watch: ReplicaWatch,
     following: tokio::task::JoinHandle<()>,
     saving: tokio::task::JoinHandle<()>,
     clock: Arc<dyn Clock>,
@@ -64,7 +64,7 @@ pub(crate) async fn attach(
 }
 
 /// Writes down how the mirror stands, for whoever asks without a worker.
-async fn keep_saving(dir: PathBuf, saved: SavedReplica, mut watch: MirrorWatch, clock: Arc<dyn Clock>) {
+async fn keep_saving(dir: PathBuf, saved: SavedReplica, mut watch: ReplicaWatch, clock: Arc<dyn Clock>) {
     while watch.changed().await {
         save_state(&dir, &saved, &watch).await;
         sleep_real_time(&clock, SAVED_EVERY).await;
@@ -72,7 +72,7 @@ async fn keep_saving(dir: PathBuf, saved: SavedReplica, mut watch: MirrorWatch, 
     save_state(&dir, &saved, &watch).await;
 }
 
-async fn save_state(dir: &Path, saved: &SavedReplica, watch: &MirrorWatch) {
+async fn save_state(dir: &Path, saved: &SavedReplica, watch: &ReplicaWatch) {
     let vouches = saved.required || (saved.vouches && !watch.is_attached());
     let now = SavedReplica { state: watch.state(), vouches, ..saved.clone() };
     let dir = dir.to_owned();
@@ -87,8 +87,8 @@ impl AttachedReplica {
     /// What a worker must wait for.
     pub(crate) fn barrier(&self) -> Option<Barrier> {
         let demand = match (self.saved.required, self.saved.vouches) {
-            (true, _) => Demand::Holds,
-            (false, true) => Demand::KnowsItIsNotRequired,
+            (true, _) => BarrierCondition::Holds,
+            (false, true) => BarrierCondition::KnowsItIsNotRequired,
             (false, false) => return None,
         };
         Some(self.watch.barrier(demand))

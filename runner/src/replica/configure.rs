@@ -8,7 +8,7 @@ use std::time::Duration;
 use windlass_cluster::Cluster;
 use windlass_cluster::replica::ClusterMirror;
 use windlass_engine::Clock;
-use windlass_engine::mirror::{Directory, MirrorTarget};
+use windlass_engine::replica::{Directory, ReplicaTarget};
 
 use super::options::{IN_CLUSTER, NONE, ReplicaOptions};
 use super::saved::{LastKnownReplica, SavedReplica};
@@ -27,7 +27,7 @@ pub(super) struct ReplicaSetup<'a> {
 
 impl ReplicaSetup<'_> {
     /// The mirror of that name.
-    pub(super) fn open(&self, target: &str) -> Box<dyn MirrorTarget> {
+    pub(super) fn open(&self, target: &str) -> Box<dyn ReplicaTarget> {
         if target == IN_CLUSTER {
             return Box::new(ClusterMirror::new(self.cluster, self.id));
         }

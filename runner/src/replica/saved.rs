@@ -7,7 +7,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use windlass_engine::journal::private;
-use windlass_engine::mirror::MirrorState;
+use windlass_engine::replica::ReplicaState;
 
 use super::options::{IN_CLUSTER, NONE};
 use crate::failure::{Failure, FailureClass};
@@ -22,7 +22,7 @@ pub(crate) struct SavedReplica {
     /// Whether the mirror says of itself that it is required, or may say so.
     pub(super) vouches: bool,
     /// How it stood when it was last seen.
-    pub(super) state: MirrorState,
+    pub(super) state: ReplicaState,
     /// The cluster in which the mirror is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) cluster: Option<String>,
@@ -37,7 +37,7 @@ pub(crate) struct LastKnownReplica {
     /// Whether the mirror says of itself that it is required, or may say so.
     pub(super) vouches: bool,
     /// How it stood.
-    pub(crate) state: MirrorState,
+    pub(crate) state: ReplicaState,
 }
 
 const FILE: &str = "mirror.json";

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use windlass_cluster::Cluster;
 use windlass_cluster::replica::read_cluster;
 use windlass_cluster::shell::quote;
-use windlass_engine::mirror::{Adoptable, MirrorError, adoptable, read_directory};
+use windlass_engine::replica::{Adoptable, ReplicaError, adoptable, read_directory};
 
 use super::options::IN_CLUSTER;
 use crate::failure::{Failure, FailureClass};
@@ -41,23 +41,23 @@ impl ReplicaSource {
         copies.and_then(|copies| adoptable(&copies)).map_err(|error| self.unusable(&error))
     }
 
-    fn unusable(&self, error: &MirrorError) -> Failure {
+    fn unusable(&self, error: &ReplicaError) -> Failure {
         let name = quote(self.name());
         match (self, error) {
-            (Self::Directory(_), MirrorError::Trouble(why)) => Failure::new(
+            (Self::Directory(_), ReplicaError::Trouble(why)) => Failure::new(
                 FailureClass::Failed,
                 format!("mirror {name}: {why}"),
                 format!("check that {name} exists and is mounted, then retry"),
             ),
-            (Self::Directory(_), MirrorError::Refused(why)) => Failure::new(
+            (Self::Directory(_), ReplicaError::Refused(why)) => Failure::new(
                 FailureClass::Damaged,
                 format!("mirror {name}: {why}"),
                 format!("`windlass --journal {name}/JOURNAL verify` shows the damage; or adopt from another copy"),
             ),
-            (Self::Cluster(_), MirrorError::Trouble(why)) => {
+            (Self::Cluster(_), ReplicaError::Trouble(why)) => {
                 Failure::with_advice(FailureClass::Failed, &format!("mirror {name}: {why}"), "fix this, then retry")
             }
-            (Self::Cluster(_), MirrorError::Refused(why)) => Failure::new(
+            (Self::Cluster(_), ReplicaError::Refused(why)) => Failure::new(
                 FailureClass::Damaged,
                 format!("mirror {name}: {why}"),
                 "`oc get secret -n windlass -l windlass.dev/journal` shows what is there; restore it, or adopt from another copy",

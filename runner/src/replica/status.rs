@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use windlass_engine::Timestamp;
-use windlass_engine::mirror::MirrorState;
+use windlass_engine::replica::ReplicaState;
 
 use super::options::IN_CLUSTER;
 use super::saved::SavedReplica;
@@ -14,7 +14,7 @@ use crate::journal::JournalView;
 pub struct ReplicaStatus {
     pub target: String,
     pub required: bool,
-    pub state: MirrorState,
+    pub state: ReplicaState,
     pub behind: u64,
     pub since: Option<Timestamp>,
 }

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use windlass_engine::foresee::{Answer, Asked, Deed, Oracle, foresee};
+use windlass_engine::dry_run::{ActivityRequest, DryRunStep, Oracle, PredictedResult, dry_run};
 use windlass_engine::{Json, Registry, Timestamp};
 
 use super::*;
@@ -16,10 +16,10 @@ struct Script(BTreeMap<&'static str, Vec<Value>>);
 impl Oracle for Script {
     type Error = String;
 
-    async fn answer(&mut self, asked: &Asked, _: Timestamp) -> Result<Answer, String> {
+    async fn answer(&mut self, asked: &ActivityRequest, _: Timestamp) -> Result<PredictedResult, String> {
         let answers = self.0.get_mut(asked.activity.as_str()).ok_or_else(|| format!("unforeseen: {}", asked.activity))?;
         let answer = if answers.len() > 1 { answers.remove(0) } else { answers[0].clone() };
-        Ok(Answer { result: Ok(Json::of(&answer).map_err(|error| error.to_string())?), takes: Duration::ZERO })
+        Ok(PredictedResult { result: Ok(Json::of(&answer).map_err(|error| error.to_string())?), takes: Duration::ZERO })
     }
 }
 
@@ -49,17 +49,17 @@ fn done(spec: &CredentialsSpec, answers: &[(&'static str, Vec<Value>)]) -> (Vec<
     let input = Json::of(&(release(), spec)).unwrap();
     let mut oracle = Script(script);
     let foresight =
-        futures::executor::block_on(foresee(&registry, "prepare", &input, Timestamp::default(), &mut oracle)).unwrap();
+        futures::executor::block_on(dry_run(&registry, "prepare", &input, Timestamp::default(), &mut oracle)).unwrap();
     foresight.end.unwrap();
     let (mut steps, mut gates) = (Vec::new(), Vec::new());
     for deed in foresight.deeds {
         match deed.what {
-            Deed::Activity { asked, .. } => steps.push(asked.activity),
-            Deed::Gate { gate, text } => {
+            DryRunStep::Activity { asked, .. } => steps.push(asked.activity),
+            DryRunStep::Gate { gate, text } => {
                 steps.push(format!("gate {gate}"));
                 gates.push(text);
             }
-            Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => {}
+            DryRunStep::Sleep | DryRunStep::Hold { .. } | DryRunStep::GiveBack { .. } => {}
         }
     }
     (steps, gates)

@@ -116,7 +116,7 @@ async fn execute(
     let approval = ctx.gate(Gate::new(CLEAN_UP_GATE, report::question(cloud, &inventory))).await?;
     let clean_up = CleanUp { ctx, cloud, inventory: &inventory, approval: &approval };
     let router = clean_up.execute(run, namespace).await?;
-    ctx.give_back(UNFINISHED_KEY);
+    ctx.mark_reverted(UNFINISHED_KEY);
     let mut follow_up = Vec::new();
     if ctx.patched("kuryr-remains-reported") {
         follow_up = report::follow_up(cloud, &remains(ctx, cloud, &inventory).await?);

@@ -28,7 +28,7 @@ impl MigrationRun<'_> {
         let end = EndMigration { applied: self.to };
         retry_or_ask(ctx, "end", |_| ctx.run(end.clone())).await?;
         self.applied(self.to, None, "ended").await?;
-        ctx.give_back(UNFINISHED_KEY);
+        ctx.mark_reverted(UNFINISHED_KEY);
         self.clear_settings().await
     }
 

@@ -39,7 +39,7 @@ impl MigrationRun<'_> {
         self.compare_egress(&report, &copy).await?;
         ctx.status(format!("removing what is left of {}", self.from));
         retry_or_ask(ctx, "end", |_| ctx.run(EndLiveMigration { to: self.to })).await?;
-        ctx.give_back(UNFINISHED_KEY);
+        ctx.mark_reverted(UNFINISHED_KEY);
         self.clear_settings().await?;
         self.delete_namespace(report.old_namespace).await?;
         self.healthy("at-the-end").await
@@ -66,7 +66,7 @@ impl MigrationRun<'_> {
         let started = ctx.run(StartLiveMigration { from: self.from, to: self.to }).approved(&approval).await;
         // What was cancelled on its way may have arrived.
         if matches!(started, Err(WorkflowError::Activity { .. })) {
-            ctx.give_back(UNFINISHED_KEY);
+            ctx.mark_reverted(UNFINISHED_KEY);
         } else {
             self.outage = OutageState::Rolling;
         }

@@ -40,7 +40,7 @@ impl MigrationRun<'_> {
         let requested = self.ctx.run(self.prepare_request()).await;
         if matches!(&requested, Err(WorkflowError::Activity { error, .. }) if error.code == POOL_NOT_PAUSED) {
             changes.keep_pools(false);
-            self.ctx.give_back(UNFINISHED_KEY);
+            self.ctx.mark_reverted(UNFINISHED_KEY);
         }
         requested?;
         self.applied(self.from, Some(self.to), "accepted").await?;

@@ -252,7 +252,7 @@ impl<'a> MembershipChange<'a> {
     async fn end(self, outcome: WorkflowResult<CentralChanged>) -> WorkflowResult<CentralChanged> {
         if self.reaches_disks {
             match retry_or_ask(self.ctx, HOST_PODS, |_| self.ctx.run(SweepHostPods { namespace: self.namespace() })).await {
-                Ok(_) => self.ctx.give_back(HOST_PODS),
+                Ok(_) => self.ctx.mark_reverted(HOST_PODS),
                 Err(left) => return outcome.and(Err(left)),
             }
         }
@@ -264,7 +264,7 @@ impl<'a> MembershipChange<'a> {
         self.ctx.status("checking the result");
         let seen = self.await_members("at-the-end", &Database::BOTH, &self.node_ips).await?;
         self.evidence.extend(seen);
-        self.ctx.give_back(UNFINISHED_KEY);
+        self.ctx.mark_reverted(UNFINISHED_KEY);
         Ok(CentralChanged { from, to: self.node_ips.clone(), evidence: self.evidence.clone(), follow_up: self.follow_up() })
     }
 

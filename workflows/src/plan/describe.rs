@@ -9,7 +9,7 @@ use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_activities::update::pool::{ListPools, PoolState};
 use windlass_activities::update::target::{ResolveTarget, Target};
 use windlass_activities::windows::{FindWindow, Placement};
-use windlass_engine::foresee::{Asked, Deed};
+use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Effect, WorkflowError};
 
 use super::oracle::is;
@@ -85,8 +85,12 @@ fn ending(error: &WorkflowError) -> String {
 /// A step that no window can hold stops the plan, not the run on its second weekend.
 fn never_fits(sources: &PlanSources<'_>) -> Vec<String> {
     let refused = sources.draft.dry_run.deeds.iter().filter_map(|deed| match &deed.what {
-        Deed::Activity { asked, result: Err(error) } if is::<FindWindow>(asked) => Some(error.message.as_str()),
-        Deed::Activity { .. } | Deed::Gate { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => None,
+        DryRunStep::Activity { asked, result: Err(error) } if is::<FindWindow>(asked) => Some(error.message.as_str()),
+        DryRunStep::Activity { .. }
+        | DryRunStep::Gate { .. }
+        | DryRunStep::Sleep
+        | DryRunStep::Hold { .. }
+        | DryRunStep::GiveBack { .. } => None,
     });
     let help = match (&sources.draft.central, &sources.draft.migration) {
         (Some(_), _) | (_, Some(_)) => "or use a longer window",
@@ -200,9 +204,9 @@ const UNFINISHED_KEY: [&str; 3] =
 fn restores(sources: &PlanSources<'_>) -> Vec<String> {
     let held = sources.draft.dry_run.deeds.iter().filter_map(|deed| match &deed.what {
         // A change that is not done is owed, not given back.
-        Deed::Hold { key, .. } if UNFINISHED_KEY.contains(&key.as_str()) => None,
-        Deed::Hold { text, .. } => Some(text.clone()),
-        Deed::Activity { .. } | Deed::Gate { .. } | Deed::Sleep | Deed::GiveBack { .. } => None,
+        DryRunStep::Hold { key, .. } if UNFINISHED_KEY.contains(&key.as_str()) => None,
+        DryRunStep::Hold { text, .. } => Some(text.clone()),
+        DryRunStep::Activity { .. } | DryRunStep::Gate { .. } | DryRunStep::Sleep | DryRunStep::GiveBack { .. } => None,
     });
     held.collect()
 }
@@ -213,8 +217,8 @@ fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
     for (deed, spread) in sources.draft.dry_run.deeds.iter().zip(&sources.draft.spreads) {
         match &deed.what {
             // That a deadline presses is a warning, not a point of the procedure.
-            Deed::Gate { gate, .. } if gate.starts_with("deadline-") => {}
-            Deed::Gate { gate, .. } => steps.push(PlannedStep {
+            DryRunStep::Gate { gate, .. } if gate.starts_with("deadline-") => {}
+            DryRunStep::Gate { gate, .. } => steps.push(PlannedStep {
                 summary: format!("gate {gate}"),
                 class: Effect::Observe,
                 gate: Some(gate.clone()),
@@ -223,12 +227,12 @@ fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
                 p90_seconds: 0,
                 expected_at: Some(deed.begins),
             }),
-            Deed::Activity { asked, result: Ok(output) } if is::<FindWindow>(asked) => {
+            DryRunStep::Activity { asked, result: Ok(output) } if is::<FindWindow>(asked) => {
                 let wait = wait_for_window(deed.begins, asked, output);
                 // A step that waited is placed once more when its window opens.
                 steps.extend(wait.filter(|wait| steps.iter().all(|step| step.summary != wait.summary)));
             }
-            Deed::Activity { asked, .. } if is_step(asked) => steps.push(PlannedStep {
+            DryRunStep::Activity { asked, .. } if is_step(asked) => steps.push(PlannedStep {
                 summary: asked.summary.clone(),
                 class: asked.class,
                 gate: asked.approval.clone(),
@@ -237,14 +241,14 @@ fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
                 p90_seconds: spread.p90_seconds,
                 expected_at: Some(deed.begins),
             }),
-            Deed::Activity { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => {}
+            DryRunStep::Activity { .. } | DryRunStep::Sleep | DryRunStep::Hold { .. } | DryRunStep::GiveBack { .. } => {}
         }
     }
     steps
 }
 
 /// What is not known yet is not shown as if it were.
-fn requests(sources: &PlanSources<'_>, asked: &Asked) -> Vec<String> {
+fn requests(sources: &PlanSources<'_>, asked: &ActivityRequest) -> Vec<String> {
     if asked.summary.ends_with(UNKNOWN_UNTIL_HOP) { Vec::new() } else { sources.registry.requests(&asked.activity, &asked.input) }
 }
 
@@ -252,7 +256,7 @@ fn requests(sources: &PlanSources<'_>, asked: &Asked) -> Vec<String> {
 fn placements(sources: &PlanSources<'_>) -> Vec<PlacedStep> {
     let mut placed = Vec::new();
     for deed in &sources.draft.dry_run.deeds {
-        if let Deed::Activity { asked, result: Ok(output) } = &deed.what
+        if let DryRunStep::Activity { asked, result: Ok(output) } = &deed.what
             && is::<FindWindow>(asked)
             && let (Ok(find), Ok(placement)) = (asked.input.to::<FindWindow>(), output.to::<Placement>())
         {

@@ -17,7 +17,7 @@ use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::pool::{ListPools, PoolState};
 use windlass_activities::windows::FindWindow;
 use windlass_cluster::{Cluster, PoolName};
-use windlass_engine::foresee::{Answer, Asked, Deed, Foresight, Oracle, Unforeseeable, foresee};
+use windlass_engine::dry_run::{ActivityRequest, DryRun, DryRunError, DryRunStep, Oracle, PredictedResult, dry_run};
 use windlass_engine::{Activity, ActivityError, Clock, FailureKind, Json, Registry, Timestamp};
 
 use crate::catalogue;
@@ -27,7 +27,7 @@ use crate::network_migration::NetworkMigration;
 /// A run as it would go, with what was found out on the way.
 pub struct Draft {
     /// What it would do.
-    pub dry_run: Foresight,
+    pub dry_run: DryRun,
     /// What the preflight found.
     pub preflight: Option<PreflightReport>,
     /// What the look at ovn-central found.
@@ -43,7 +43,7 @@ pub struct Draft {
 }
 
 /// Why there is no plan.
-pub type DraftError = Unforeseeable<ActivityError>;
+pub type DraftError = DryRunError<ActivityError>;
 
 /// Leads a workflow along what would happen; reads the cluster, changes nothing.
 ///
@@ -77,11 +77,11 @@ pub async fn draft(
         kuryr: None,
         spreads: Vec::new(),
     };
-    let dry_run = foresee(&registry, workflow, input, clock.now(), &mut oracle).await?;
+    let dry_run = dry_run(&registry, workflow, input, clock.now(), &mut oracle).await?;
     let mut spreads = std::mem::take(&mut oracle.spreads).into_iter();
-    let of_step = |deed: &Deed| match deed {
-        Deed::Activity { .. } => spreads.next().unwrap_or(Spread::REQUEST),
-        Deed::Gate { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => Spread::ZERO,
+    let of_step = |deed: &DryRunStep| match deed {
+        DryRunStep::Activity { .. } => spreads.next().unwrap_or(Spread::REQUEST),
+        DryRunStep::Gate { .. } | DryRunStep::Sleep | DryRunStep::Hold { .. } | DryRunStep::GiveBack { .. } => Spread::ZERO,
     };
     let spreads = dry_run.deeds.iter().map(|deed| &deed.what).map(of_step).collect();
     let PlanOracle { preflight, central, migration, adoption, kuryr, .. } = oracle;
@@ -106,12 +106,14 @@ struct PlanOracle<'a> {
 impl Oracle for PlanOracle<'_> {
     type Error = ActivityError;
 
-    async fn answer(&mut self, asked: &Asked, now: Timestamp) -> Result<Answer, ActivityError> {
+    async fn answer(&mut self, asked: &ActivityRequest, now: Timestamp) -> Result<PredictedResult, ActivityError> {
         let card = *self.cards.get(asked.activity.as_str()).ok_or_else(|| unpredictable(asked))?;
         let (planned, spread) = card.plan(&asked.input, &self.state).map_err(|e| unreadable(&e))?;
         self.spreads.push(spread);
         let result = match planned {
-            PlannedResult::Assume => self.registry.foresee(&asked.activity, &asked.input).ok_or_else(|| unpredictable(asked)),
+            PlannedResult::Assume => {
+                self.registry.assumed_result(&asked.activity, &asked.input).ok_or_else(|| unpredictable(asked))
+            }
             PlannedResult::Run => self.read_with_retries(asked, now).await.and_then(|output| self.learn(asked, &card, output)),
             PlannedResult::Predicted(output) => Ok(output),
         };
@@ -123,17 +125,17 @@ impl Oracle for PlanOracle<'_> {
             Err(error) if !is::<FindWindow>(asked) => return Err(error),
             result => result,
         };
-        Ok(Answer { result, takes: Duration::from_secs(spread.p50_seconds) })
+        Ok(PredictedResult { result, takes: Duration::from_secs(spread.p50_seconds) })
     }
 }
 
 impl PlanOracle<'_> {
     /// Tries a read again for as long as an API server takes to restart.
-    async fn read_with_retries(&self, asked: &Asked, now: Timestamp) -> Result<Json, ActivityError> {
+    async fn read_with_retries(&self, asked: &ActivityRequest, now: Timestamp) -> Result<Json, ActivityError> {
         // Each try begins at the same moment: what it took to be heard is no part of the run.
         let clock = || Arc::new(ShiftedClock { base: self.clock.clone(), since: self.clock.now(), began: now });
         for attempt in 1..MAX_READ_ATTEMPTS {
-            match self.registry.look(&asked.activity, &asked.input, clock()).await {
+            match self.registry.run_activity(&asked.activity, &asked.input, clock()).await {
                 Err(error) if error.kind == FailureKind::Transient && error.code != "unauthorized" => {
                     let retry_after = Duration::from_secs(error.retry_after_seconds.unwrap_or(0));
                     let pause = retry_after.clamp(Duration::from_secs(1), MAX_RETRY_AFTER) * attempt;
@@ -142,11 +144,11 @@ impl PlanOracle<'_> {
                 outcome => return outcome,
             }
         }
-        self.registry.look(&asked.activity, &asked.input, clock()).await
+        self.registry.run_activity(&asked.activity, &asked.input, clock()).await
     }
 
     /// Keeps what later answers depend on, and answers as the cluster will be when the run comes there.
-    fn learn(&mut self, asked: &Asked, card: &Card, mut output: Json) -> Result<Json, ActivityError> {
+    fn learn(&mut self, asked: &ActivityRequest, card: &Card, mut output: Json) -> Result<Json, ActivityError> {
         if is::<Preflight>(asked) {
             self.preflight = Some(from_json(&output)?);
             // A plan shows what comes after a blocker, too; it is the start that refuses.
@@ -178,7 +180,7 @@ impl PlanOracle<'_> {
     }
 }
 
-pub(super) fn is<A: Activity>(asked: &Asked) -> bool {
+pub(super) fn is<A: Activity>(asked: &ActivityRequest) -> bool {
     asked.activity == A::NAME.as_str()
 }
 
@@ -186,7 +188,7 @@ fn rollouts(estimates: &Estimates, pools: &[PoolState]) -> Vec<(PoolName, Spread
     pools.iter().map(|pool| (pool.name.clone(), estimates.pool(pool.nodes, &pool.max_unavailable))).collect()
 }
 
-fn unpredictable(asked: &Asked) -> ActivityError {
+fn unpredictable(asked: &ActivityRequest) -> ActivityError {
     let message = format!("the result of {:?} can't be predicted; this is a bug in windlass", asked.summary);
     ActivityError::permanent("unforeseeable", message)
 }

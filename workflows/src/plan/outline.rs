@@ -9,7 +9,7 @@ use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_activities::update::pool::{AwaitPool, ListPools, PoolState};
 use windlass_activities::update::release::Release;
 use windlass_activities::update::target::{ResolveTarget, Target};
-use windlass_engine::foresee::{Asked, Deed, Foreseen};
+use windlass_engine::dry_run::{ActivityRequest, DryRunStep, TimedStep};
 use windlass_engine::{Effect, Timestamp};
 
 use super::describe::{of_adoption, of_central};
@@ -100,14 +100,14 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
     }
 }
 
-fn updated_to(asked: &Asked) -> Option<String> {
+fn updated_to(asked: &ActivityRequest) -> Option<String> {
     Some(asked.input.to::<AwaitControlPlane>().ok()?.release.title())
 }
 
 /// The steps alone: waiting for a window is no work.
 fn work(sources: &PlanSources<'_>) -> (u64, u64) {
     let deeds = sources.draft.dry_run.deeds.iter().zip(&sources.draft.spreads);
-    let steps = deeds.filter(|(deed, _)| matches!(&deed.what, Deed::Activity { asked, .. } if is_step(asked)));
+    let steps = deeds.filter(|(deed, _)| matches!(&deed.what, DryRunStep::Activity { asked, .. } if is_step(asked)));
     steps.fold((0, 0), |(p50, p90), (_, spread)| (p50 + spread.p50_seconds, p90 + spread.p90_seconds))
 }
 
@@ -179,13 +179,13 @@ fn of_pool(pool: &PoolState) -> String {
 /// An update goes hop by hop, then pool by pool: each ends with the wait for it.
 fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
     let asked = |step: &PlannedStep| {
-        let same = |deed: &&Foreseen| matches!(&deed.what, Deed::Activity { asked, .. } if asked.summary == step.summary);
+        let same = |deed: &&TimedStep| matches!(&deed.what, DryRunStep::Activity { asked, .. } if asked.summary == step.summary);
         sources.draft.dry_run.deeds.iter().find(same).and_then(|deed| match &deed.what {
-            Deed::Activity { asked, .. } => Some(asked),
-            Deed::Gate { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => None,
+            DryRunStep::Activity { asked, .. } => Some(asked),
+            DryRunStep::Gate { .. } | DryRunStep::Sleep | DryRunStep::Hold { .. } | DryRunStep::GiveBack { .. } => None,
         })
     };
-    let steps: Vec<(&PlannedStep, Option<&Asked>)> = steps.iter().map(|step| (step, asked(step))).collect();
+    let steps: Vec<(&PlannedStep, Option<&ActivityRequest>)> = steps.iter().map(|step| (step, asked(step))).collect();
     let Some(first_request) = steps.iter().position(|(step, _)| step.class == Effect::Once) else { return Vec::new() };
     if !steps.iter().any(|(_, asked)| asked.is_some_and(|asked| updated_to(asked).is_some())) {
         return Vec::new();
@@ -199,7 +199,7 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
     for (place, (_, asked)) in steps.iter().enumerate().skip(first_step) {
         let Some(title) = asked.and_then(ended_by) else { continue };
         parts.push(PlanSection { title, first_step });
-        let belongs = |(step, asked): &&(&PlannedStep, Option<&Asked>)| {
+        let belongs = |(step, asked): &&(&PlannedStep, Option<&ActivityRequest>)| {
             step.gate.as_ref().is_some_and(|gate| gate.starts_with("layered-")) || asked.is_some_and(is::<AwaitWaveHealthy>)
         };
         first_step = place + 1 + steps[place + 1..].iter().take_while(belongs).count();
@@ -211,7 +211,7 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
 }
 
 /// The part that a step is the last of.
-fn ended_by(asked: &Asked) -> Option<String> {
+fn ended_by(asked: &ActivityRequest) -> Option<String> {
     if is::<AwaitControlPlane>(asked) {
         Some(format!("control plane to {}", updated_to(asked)?))
     } else if is::<AwaitPool>(asked) {

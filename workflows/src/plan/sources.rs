@@ -5,7 +5,7 @@ use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::inventory::Inventory;
 use windlass_activities::windows::Calendar;
-use windlass_engine::foresee::{Asked, Deed};
+use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Activity, Effect, Json, Registry};
 
 use super::oracle::{Draft, is};
@@ -36,7 +36,7 @@ pub struct PlanSources<'a> {
 pub(super) fn from_results<A: Activity, R>(sources: &PlanSources<'_>, extract: impl Fn(A::Output) -> Vec<R>) -> Vec<R> {
     let mut lines = Vec::new();
     for deed in &sources.draft.dry_run.deeds {
-        if let Deed::Activity { asked, result: Ok(output) } = &deed.what
+        if let DryRunStep::Activity { asked, result: Ok(output) } = &deed.what
             && is::<A>(asked)
         {
             lines.extend(output.to().map(&extract).unwrap_or_default());
@@ -49,7 +49,7 @@ pub(super) fn from_results<A: Activity, R>(sources: &PlanSources<'_>, extract: i
 pub(super) fn outage(sources: &PlanSources<'_>) -> Option<(u64, u64)> {
     let deeds = &sources.draft.dry_run.deeds;
     let at = |name: &str| {
-        let is = |deed: &Deed| matches!(deed, Deed::Activity { asked, .. } if asked.activity == name);
+        let is = |deed: &DryRunStep| matches!(deed, DryRunStep::Activity { asked, .. } if asked.activity == name);
         deeds.iter().position(|deed| is(&deed.what))
     };
     let (from, to) = (at(SwitchPlugin::NAME.as_str())?, at(AwaitReboots::NAME.as_str())?);
@@ -57,15 +57,15 @@ pub(super) fn outage(sources: &PlanSources<'_>) -> Option<(u64, u64)> {
     Some((within.iter().map(|spread| spread.p50_seconds).sum(), within.iter().map(|spread| spread.p90_seconds).sum()))
 }
 
-pub(super) fn is_step(asked: &Asked) -> bool {
+pub(super) fn is_step(asked: &ActivityRequest) -> bool {
     let short_read = ["read-", "list-", "find-"].iter().any(|prefix| asked.activity.starts_with(prefix));
     !(short_read && asked.class == Effect::Observe)
 }
 
-pub(super) fn activities<'a, A: Activity>(sources: &'a PlanSources<'_>) -> impl Iterator<Item = &'a Asked> {
+pub(super) fn activities<'a, A: Activity>(sources: &'a PlanSources<'_>) -> impl Iterator<Item = &'a ActivityRequest> {
     let all = sources.draft.dry_run.deeds.iter().filter_map(|deed| match &deed.what {
-        Deed::Activity { asked, .. } => Some(asked),
-        Deed::Gate { .. } | Deed::Sleep | Deed::Hold { .. } | Deed::GiveBack { .. } => None,
+        DryRunStep::Activity { asked, .. } => Some(asked),
+        DryRunStep::Gate { .. } | DryRunStep::Sleep | DryRunStep::Hold { .. } | DryRunStep::GiveBack { .. } => None,
     });
     all.filter(|asked| is::<A>(asked))
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use windlass_activities::windows::{FindWindow, Placement};
-use windlass_engine::foresee::{Asked, Deed, Foreseen};
+use windlass_engine::dry_run::{ActivityRequest, DryRunStep, TimedStep};
 use windlass_engine::{Effect, Json, Timestamp};
 
 use super::PlannedStep;
@@ -13,7 +13,7 @@ use crate::window::reason_to_wait;
 
 /// The wait for a window as a step of the plan: there whenever the step is bound to windows, so that the same plan comes out when one is
 /// open.
-pub(super) fn wait_for_window(now: Timestamp, asked: &Asked, output: &Json) -> Option<PlannedStep> {
+pub(super) fn wait_for_window(now: Timestamp, asked: &ActivityRequest, output: &Json) -> Option<PlannedStep> {
     let (find, placement) = (asked.input.to::<FindWindow>().ok()?, output.to::<Placement>().ok()?);
     let wait = placement.begin_at.since(now).as_secs();
     Some(PlannedStep {
@@ -31,9 +31,9 @@ pub(super) fn wait_for_window(now: Timestamp, asked: &Asked, output: &Json) -> O
 const LONG: Duration = Duration::from_secs(24 * 3600);
 
 /// That pools stay paused between windows, and why.
-pub(super) fn long_pause(deeds: &[Foreseen]) -> Option<String> {
-    let paused = deeds.iter().find(|deed| matches!(&deed.what, Deed::Hold { key, .. } if paused_pool(key).is_some()))?;
-    let released = deeds.iter().rfind(|deed| matches!(&deed.what, Deed::GiveBack { key } if paused_pool(key).is_some()))?;
+pub(super) fn long_pause(deeds: &[TimedStep]) -> Option<String> {
+    let paused = deeds.iter().find(|deed| matches!(&deed.what, DryRunStep::Hold { key, .. } if paused_pool(key).is_some()))?;
+    let released = deeds.iter().rfind(|deed| matches!(&deed.what, DryRunStep::GiveBack { key } if paused_pool(key).is_some()))?;
     let length = released.begins.since(paused.begins);
     (length >= LONG).then(|| {
         format!(
@@ -51,16 +51,16 @@ mod tests {
     #[test]
     fn only_a_pause_over_days_is_worth_a_word() {
         let at = |hours: i64| Timestamp::from_micros(hours * 3_600_000_000);
-        let deed = |hours: i64, what: Deed| Foreseen { what, begins: at(hours), ends: at(hours) };
-        let hold = |key: &str| Deed::Hold { key: key.to_owned(), text: String::new() };
+        let deed = |hours: i64, what: DryRunStep| TimedStep { what, begins: at(hours), ends: at(hours) };
+        let hold = |key: &str| DryRunStep::Hold { key: key.to_owned(), text: String::new() };
         let check = |until: i64, expect: Option<&str>| {
             let deeds = [
                 deed(0, hold("machine-health-check/workers/paused")),
                 deed(50, hold("pool/infra/paused")),
                 deed(50, hold("pool/worker/paused")),
-                deed(51, Deed::GiveBack { key: "pool/infra/paused".to_owned() }),
-                deed(until, Deed::GiveBack { key: "pool/worker/paused".to_owned() }),
-                deed(900, Deed::GiveBack { key: "machine-health-check/workers/paused".to_owned() }),
+                deed(51, DryRunStep::GiveBack { key: "pool/infra/paused".to_owned() }),
+                deed(until, DryRunStep::GiveBack { key: "pool/worker/paused".to_owned() }),
+                deed(900, DryRunStep::GiveBack { key: "machine-health-check/workers/paused".to_owned() }),
             ];
             let warning = long_pause(&deeds);
             assert_eq!(warning.as_deref().map(|text| text.split(',').next().unwrap_or_default()), expect);

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::{ClusterNetwork, NetworkOperator};
 use windlass_cluster::{Cluster, Patch};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck};
 
 use super::switch::PluginSwitched;
 use super::{CLUSTER, NetworkPlugin};
@@ -82,16 +82,16 @@ impl Activity for StartLiveMigration {
         Ok(self.started())
     }
 
-    async fn probe(&self, cx: ActivityContext<Cluster>) -> Result<Probe<PluginSwitched>, ActivityError> {
+    async fn check_outcome(&self, cx: ActivityContext<Cluster>) -> Result<OutcomeCheck<PluginSwitched>, ActivityError> {
         let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
         let with = if is_annotated(&network) { "with" } else { "without" };
         let seen = format!("spec.networkType is {}, {with} the annotation {ANNOTATION}", network.spec.network_type);
         Ok(if self.is_requested(&network) {
-            Probe::Happened { output: self.started(), evidence: seen }
+            OutcomeCheck::Happened { output: self.started(), evidence: seen }
         } else if LivePhase::Finished.is_reached(&network, self.from) {
-            Probe::DidNotHappen(seen)
+            OutcomeCheck::DidNotHappen(seen)
         } else {
-            Probe::CannotTell(seen)
+            OutcomeCheck::CannotTell(seen)
         })
     }
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use windlass_cluster::Cluster;
 use windlass_cluster::openstack::{CallFailed, Server};
 use windlass_cluster::views::Node;
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck};
 
 use super::HostServer;
 use super::server_status::Seen;
@@ -93,16 +93,16 @@ impl Activity for RebootServer {
         }
     }
 
-    async fn probe(&self, cx: ActivityContext<Cluster>) -> Result<Probe<ServerRebooted>, ActivityError> {
+    async fn check_outcome(&self, cx: ActivityContext<Cluster>) -> Result<OutcomeCheck<ServerRebooted>, ActivityError> {
         let until = cx.now().plus(ARRIVES_WITHIN);
         loop {
             let is_over = cx.now() >= until;
             match self.look(cx.world()).await? {
                 Standing::Told(evidence) => {
-                    return Ok(Probe::Happened { output: ServerRebooted { evidence: evidence.clone() }, evidence });
+                    return Ok(OutcomeCheck::Happened { output: ServerRebooted { evidence: evidence.clone() }, evidence });
                 }
-                Standing::Idle(seen) | Standing::Off(seen) if is_over => return Ok(Probe::DidNotHappen(seen)),
-                Standing::Busy(seen) if is_over => return Ok(Probe::CannotTell(seen)),
+                Standing::Idle(seen) | Standing::Off(seen) if is_over => return Ok(OutcomeCheck::DidNotHappen(seen)),
+                Standing::Busy(seen) if is_over => return Ok(OutcomeCheck::CannotTell(seen)),
                 Standing::Idle(_) | Standing::Off(_) | Standing::Busy(_) => cx.sleep(PAUSE).await,
             }
         }

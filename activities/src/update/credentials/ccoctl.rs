@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::{Cluster, command};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Probe};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck};
 
 use super::manifests;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
@@ -61,7 +61,7 @@ impl Activity for RunCcoctl {
         self.make(command::find("ccoctl").as_deref()).await
     }
 
-    async fn probe(&self, _: ActivityContext<Cluster>) -> Result<Probe<CcoctlRan>, ActivityError> {
+    async fn check_outcome(&self, _: ActivityContext<Cluster>) -> Result<OutcomeCheck<CcoctlRan>, ActivityError> {
         self.look().await
     }
 }
@@ -132,17 +132,17 @@ impl RunCcoctl {
         Ok((wanted.difference(&made).cloned().collect(), made.len()))
     }
 
-    async fn look(&self) -> Result<Probe<CcoctlRan>, ActivityError> {
+    async fn look(&self) -> Result<OutcomeCheck<CcoctlRan>, ActivityError> {
         let (missing, made) = self.missing().await?;
         if missing.is_empty() && made > 0 {
             let evidence = format!("{made} manifests are there, one for every CredentialsRequest");
             let output = CcoctlRan { ran: true, note: evidence.clone(), manifests: made };
-            return Ok(Probe::Happened { output, evidence });
+            return Ok(OutcomeCheck::Happened { output, evidence });
         }
         if !self.mark().exists() {
-            return Ok(Probe::DidNotHappen(format!("{} was not started", self.output_dir)));
+            return Ok(OutcomeCheck::DidNotHappen(format!("{} was not started", self.output_dir)));
         }
-        Ok(Probe::CannotTell(format!(
+        Ok(OutcomeCheck::CannotTell(format!(
             "ccoctl was interrupted and {} of its manifests are missing: check in the cloud which roles it created, then run it \
              by hand, or remove {} to have it run again",
             missing.len(),
@@ -191,10 +191,10 @@ mod tests {
         let input = input(folder.path());
         let absent = input.clone().make(None).await.unwrap();
         assert_eq!((absent.ran, absent.note.as_str()), (false, "ccoctl is not on the PATH"));
-        assert!(matches!(input.look().await.unwrap(), Probe::DidNotHappen(_)));
+        assert!(matches!(input.look().await.unwrap(), OutcomeCheck::DidNotHappen(_)));
         let ran = input.clone().make(Some(&making(folder.path()))).await.unwrap();
         assert_eq!((ran.ran, ran.manifests), (true, 1));
-        assert!(matches!(input.look().await.unwrap(), Probe::Happened { .. }));
+        assert!(matches!(input.look().await.unwrap(), OutcomeCheck::Happened { .. }));
         assert!(!input.make(Some(Path::new("/nowhere/ccoctl"))).await.unwrap().ran);
     }
 
@@ -205,7 +205,7 @@ mod tests {
         let failing = script(folder.path(), "ccoctl", "echo throttled >&2; exit 1");
         let error = input.clone().make(Some(&failing)).await.unwrap_err();
         assert_eq!(error.kind, windlass_engine::FailureKind::Unknown);
-        assert!(matches!(input.look().await.unwrap(), Probe::CannotTell(_)));
+        assert!(matches!(input.look().await.unwrap(), OutcomeCheck::CannotTell(_)));
         let idle = script(folder.path(), "ccoctl", "exit 0");
         assert_eq!(input.clone().make(Some(&idle)).await.unwrap_err().code, "incomplete");
         let named = RunCcoctl { arguments: vec!["--output-dir=/x".to_owned()], ..input };

@@ -1,6 +1,6 @@
 //! Asking a person at gates, beside what is drawn or printed.
 
-use windlass_engine::control::What;
+use windlass_engine::control::Action;
 use windlass_engine::view::GateView;
 use windlass_runner::{Failure, user_request};
 
@@ -91,10 +91,10 @@ impl LiveView<'_> {
     pub(super) async fn answered(&mut self, reply: GateReply, sink: &RequestSink) -> Result<bool, Failure> {
         let Some((run, gate)) = self.prompt.question().cloned() else { return Ok(false) };
         let (what, reason) = match (reply, self.rejecting.take()) {
-            (GateReply::Approve(more), Some(Rejection(reason))) => (What::Reject { gate }, reason.or(more)),
+            (GateReply::Approve(more), Some(Rejection(reason))) => (Action::Reject { gate }, reason.or(more)),
             (GateReply::Approve(reason), None) => {
                 let seen = self.boards.get(&run).and_then(|board| board.view.open_gates().find(|open| open.name == gate));
-                (What::Approve { seen: seen.map(GateView::digest), gate, in_advance: false, plan: None }, reason)
+                (Action::Approve { seen: seen.map(GateView::digest), gate, in_advance: false, plan: None }, reason)
             }
             (GateReply::Later, _) => {
                 self.withdraw();

@@ -21,4 +21,4 @@ pub mod update;
 mod wait;
 pub mod windows;
 
-pub use wait::{OUTAGE_BUDGET, Seen, Wait, wait_for};
+pub use wait::{OUTAGE_BUDGET, WaitOptions, WaitOutcome, wait_for};

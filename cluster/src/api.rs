@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 use windlass_engine::ActivityError;
 
 use crate::client::Cluster;
-use crate::error::{Call, CallError};
+use crate::error::{ApiCall, CallError};
 use crate::transport::{ApiResponse, unreadable};
-use crate::views::{Pod, Served, View};
+use crate::views::{ApiResource, Pod, View};
 
 /// Who writes, as it stands in the managed fields of what we change.
 pub const FIELD_MANAGER: &str = "windlass";
@@ -163,13 +163,13 @@ impl Cluster {
     /// Parses an object and records its generation, so that waits ignore older snapshots.
     fn observe<K: View>(&self, response: &ApiResponse) -> Result<K, CallError> {
         let object = response.parse(K::from_json)?;
-        self.link.floor.note(K::RESOURCE.plural, object.meta());
+        self.transport.read_your_writes.note(K::RESOURCE.plural, object.meta());
         Ok(object)
     }
 
     pub(crate) fn send_get(
         &self,
-        resource: Served<'_>,
+        resource: ApiResource<'_>,
         namespace: Option<&str>,
         name: &str,
         projection: Projection,
@@ -190,7 +190,7 @@ impl Cluster {
 
     pub(crate) fn send_list<'a>(
         &'a self,
-        resource: Served<'a>,
+        resource: ApiResource<'a>,
         query: &'a Query,
         projection: Projection,
         on_page: &'a mut PageHandler<'a>,
@@ -220,7 +220,7 @@ impl Cluster {
 
     fn send_patch(
         &self,
-        resource: Served<'_>,
+        resource: ApiResource<'_>,
         namespace: Option<&str>,
         name: &str,
         patch: &Patch,
@@ -237,7 +237,7 @@ impl Cluster {
 
     fn send_create(
         &self,
-        resource: Served<'_>,
+        resource: ApiResource<'_>,
         namespace: Option<&str>,
         object: &Value,
         fencing: Fencing,
@@ -246,7 +246,13 @@ impl Cluster {
         self.send_with(resource.call("create", namespace, None), with_body(Request::post(url), JSON, object), fencing)
     }
 
-    fn send_delete(&self, resource: Served<'_>, namespace: Option<&str>, name: &str, uid: &str) -> CallFuture<'_, ApiResponse> {
+    fn send_delete(
+        &self,
+        resource: ApiResource<'_>,
+        namespace: Option<&str>,
+        name: &str,
+        uid: &str,
+    ) -> CallFuture<'_, ApiResponse> {
         let options = json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": uid}});
         let url = format!("{}/{name}", resource.path(namespace));
         self.send(resource.call("delete", namespace, Some(name)), with_body(Request::delete(url), JSON, &options))
@@ -254,26 +260,26 @@ impl Cluster {
 
     fn send_review(&self, kind: &str, spec: &Value) -> CallFuture<'_, ApiResponse> {
         let plural = format!("{}s", kind.to_lowercase());
-        let resource = Served { api_version: "authorization.k8s.io/v1", plural: &plural };
+        let resource = ApiResource { api_version: "authorization.k8s.io/v1", plural: &plural };
         let review = json!({"apiVersion": resource.api_version, "kind": kind, "spec": spec});
         self.send(resource.call("create", None, None), with_body(Request::post(resource.path(None)), JSON, &review))
     }
 
-    fn send(&self, call: Call, request: Result<Request<Vec<u8>>, impl Error>) -> CallFuture<'_, ApiResponse> {
+    fn send(&self, call: ApiCall, request: Result<Request<Vec<u8>>, impl Error>) -> CallFuture<'_, ApiResponse> {
         self.send_with(call, request, Fencing::Enforced)
     }
 
     fn send_with(
         &self,
-        call: Call,
+        call: ApiCall,
         request: Result<Request<Vec<u8>>, impl Error>,
         fencing: Fencing,
     ) -> CallFuture<'_, ApiResponse> {
         let request = request.map_err(|error| unreadable(&call, &error));
         Box::pin(async move {
             let body = match fencing {
-                Fencing::Enforced => self.link.exchange(call.clone(), request?).await,
-                Fencing::Exempt => self.link.exchange_unfenced(None, call.clone(), request?).await,
+                Fencing::Enforced => self.transport.exchange(call.clone(), request?).await,
+                Fencing::Exempt => self.transport.exchange_unfenced(None, call.clone(), request?).await,
             };
             if body.as_ref().is_err_and(CallError::is_unauthorized) {
                 self.renew_login().await;

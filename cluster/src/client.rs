@@ -8,25 +8,25 @@ use tokio::sync::watch;
 use windlass_engine::{ActivityError, Clock, SystemClock, Timestamp};
 
 use crate::connect::error::ConnectError;
-use crate::connect::identity::{Identity, identify};
-use crate::connect::refusal::{ASK_AGAIN, will_pass};
-use crate::error::Call;
+use crate::connect::identity::{ClusterIdentity, identify};
+use crate::connect::refusal::{RETRY_AFTER, is_transient_refusal};
+use crate::error::ApiCall;
 use crate::external::ExternalTransport;
 use crate::ids::{ClusterId, PoolName};
 use crate::limiter::{CallBudget, Limiter};
 use crate::openstack::{CloudAccess, Clouds};
 use crate::plain_http::PlainHttp;
 use crate::snapshot::Snapshot;
-use crate::transport::Link;
-use crate::watches::Cache;
+use crate::transport::ApiTransport;
+use crate::watches::WatchCache;
 
 /// What every activity works on: one cluster, whatever the name of the context that leads to it.
 pub struct Cluster {
-    pub(crate) link: Arc<Link>,
+    pub(crate) transport: Arc<ApiTransport>,
     pub(crate) external: ExternalTransport,
     id: ClusterId,
     is_openshift: bool,
-    cache: OnceLock<Cache>,
+    cache: OnceLock<WatchCache>,
     files: OnceLock<PathBuf>,
     left_paused: OnceLock<Vec<PoolName>>,
     plain_http: PlainHttp,
@@ -73,8 +73,8 @@ impl Cluster {
     /// Takes a client as it is, such as one on a simulated cluster in memory, and asks the cluster for its id.
     pub async fn from_client(client: kube::Client, settings: Settings) -> Result<Self, ConnectError> {
         let external = settings.external.serving_http_from(client.clone());
-        let link = Link::new(None, client, Limiter::new(settings.budget), settings.clock);
-        Self::over(link, external, settings.cloud).await
+        let transport = ApiTransport::new(None, client, Limiter::new(settings.budget), settings.clock);
+        Self::over(transport, external, settings.cloud).await
     }
 
     /// No cluster: for commands that need to know what activities are and reach nothing. Whatever is asked of it fails.
@@ -84,13 +84,13 @@ impl Cluster {
         });
         let client = kube::Client::new(unreachable, "default");
         let external = ExternalTransport::default().serving_http_from(client.clone());
-        let link = Link::new(None, client, Limiter::new(None), Arc::new(SystemClock));
-        Self::new(link, external, Identity { id: ClusterId::new("none"), is_openshift: false }, None)
+        let transport = ApiTransport::new(None, client, Limiter::new(None), Arc::new(SystemClock));
+        Self::new(transport, external, ClusterIdentity { id: ClusterId::new("none"), is_openshift: false }, None)
     }
 
-    fn new(link: Link, external: ExternalTransport, identity: Identity, cloud: Option<CloudAccess>) -> Self {
+    fn new(transport: ApiTransport, external: ExternalTransport, identity: ClusterIdentity, cloud: Option<CloudAccess>) -> Self {
         Self {
-            link: Arc::new(link),
+            transport: Arc::new(transport),
             external,
             id: identity.id,
             is_openshift: identity.is_openshift,
@@ -102,15 +102,21 @@ impl Cluster {
         }
     }
 
-    pub(crate) async fn over(link: Link, external: ExternalTransport, cloud: Option<CloudAccess>) -> Result<Self, ConnectError> {
+    pub(crate) async fn over(
+        transport: ApiTransport,
+        external: ExternalTransport,
+        cloud: Option<CloudAccess>,
+    ) -> Result<Self, ConnectError> {
         let id = loop {
-            match identify(&link, None).await {
-                Err(error) if will_pass(&error.failure) => link.clock.sleep_until(link.clock.now().plus(ASK_AGAIN)).await,
-                outcome => break outcome.map_err(|error| ConnectError::from_call(error, &link.address))?,
+            match identify(&transport, None).await {
+                Err(error) if is_transient_refusal(&error.failure) => {
+                    transport.clock.sleep_until(transport.clock.now().plus(RETRY_AFTER)).await
+                }
+                outcome => break outcome.map_err(|error| ConnectError::from_call(error, &transport.address))?,
             }
         };
-        let identity = id.ok_or_else(|| ConnectError::Nameless { server: link.address.clone() })?;
-        Ok(Self::new(link, external, identity, cloud))
+        let identity = id.ok_or_else(|| ConnectError::Nameless { server: transport.address.clone() })?;
+        Ok(Self::new(transport, external, identity, cloud))
     }
 
     /// With hosts that may get credentials unencrypted.
@@ -152,7 +158,7 @@ impl Cluster {
 
     /// Refuses to work on a cluster that is not OpenShift's.
     pub fn check_openshift(&self) -> Result<(), ConnectError> {
-        if self.is_openshift { Ok(()) } else { Err(ConnectError::NotOpenShift { server: self.link.address.clone() }) }
+        if self.is_openshift { Ok(()) } else { Err(ConnectError::NotOpenShift { server: self.transport.address.clone() }) }
     }
 
     /// Refuses to work on another cluster than the run was started for.
@@ -164,33 +170,33 @@ impl Cluster {
     }
 
     /// Says of each call that it is about to be made; the first listener stays.
-    pub fn on_call(&self, listener: impl Fn(&Call) + Send + Sync + 'static) {
-        self.link.listener.get_or_init(|| Box::new(listener));
+    pub fn on_call(&self, listener: impl Fn(&ApiCall) + Send + Sync + 'static) {
+        self.transport.listener.get_or_init(|| Box::new(listener));
     }
 
     /// The cluster's own time, as far as its answers tell.
     pub fn time(&self) -> Timestamp {
-        self.link.time.at(self.link.clock.now())
+        self.transport.time.at(self.transport.clock.now())
     }
 
     /// How far the cluster's clock and ours are apart.
     pub fn clock_skew(&self) -> std::time::Duration {
-        self.link.time.skew()
+        self.transport.time.skew()
     }
 
     /// Subscribes to the shared watches; the first call starts them.
     pub fn snapshots(&self) -> watch::Receiver<Snapshot> {
-        self.cache.get_or_init(|| Cache::start(self.link.clone(), self.id.clone())).subscribe()
+        self.cache.get_or_init(|| WatchCache::start(self.transport.clone(), self.id.clone())).subscribe()
     }
 
     /// Whether a snapshot has caught up with our own reads and writes.
     pub fn is_current(&self, snapshot: &Snapshot) -> bool {
-        self.link.floor.is_reached(snapshot)
+        self.transport.read_your_writes.is_reached(snapshot)
     }
 
     /// Takes note that the login has ended, and reads the kubeconfig again.
     pub(crate) async fn renew_login(&self) {
-        self.link.note_login(true);
-        crate::connect::identity::renew(&self.link, &self.id).await;
+        self.transport.note_login(true);
+        crate::connect::identity::renew(&self.transport, &self.id).await;
     }
 }

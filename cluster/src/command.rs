@@ -9,7 +9,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::process::Command;
 use windlass_engine::ActivityError;
 
-use crate::error::Failure;
+use crate::error::CallFailure;
 use crate::shell;
 
 /// A release image is some hundred megabytes away at worst, a cloud's answers are seconds away.
@@ -41,10 +41,10 @@ pub async fn run(program: &Path, arguments: &[String]) -> Result<(), ActivityErr
         Ok(ended) => {
             format!("{name} failed (exit status: {}); run it by hand to see why: {name} {}", ended.code, shell::join(arguments))
         }
-        Err(Failure::NotSent(cause)) => {
+        Err(CallFailure::NotSent(cause)) => {
             return Err(ActivityError::permanent("command-failed", format!("{name} could not be started: {cause}")));
         }
-        Err(Failure::TimedOut(limit)) => {
+        Err(CallFailure::TimedOut(limit)) => {
             let message = format!("{name} did not finish within {} min and was stopped", limit.as_secs() / 60);
             return Err(ActivityError::unknown("timeout", message));
         }
@@ -54,16 +54,16 @@ pub async fn run(program: &Path, arguments: &[String]) -> Result<(), ActivityErr
 }
 
 /// Runs a program to its end, and stops it when its time is over; of what it says the first part is kept.
-pub(crate) async fn output(program: &Path, arguments: &[String], limit: Duration) -> Result<Ended, Failure> {
+pub(crate) async fn output(program: &Path, arguments: &[String], limit: Duration) -> Result<CommandOutput, CallFailure> {
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-    let mut child = command.spawn().map_err(|error| Failure::NotSent(error.to_string()))?;
+    let mut child = command.spawn().map_err(|error| CallFailure::NotSent(error.to_string()))?;
     let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
     let finished = tokio::time::timeout(limit, async { tokio::join!(read(stdout), read(stderr), child.wait()) });
-    let (stdout, stderr, status) = finished.await.map_err(|_| Failure::TimedOut(limit))?;
-    let status = status.map_err(|error| Failure::Lost(error.to_string()))?;
-    let code = status.code().ok_or_else(|| Failure::Lost(status.to_string()))?;
-    Ok(Ended { stdout, stderr, code })
+    let (stdout, stderr, status) = finished.await.map_err(|_| CallFailure::TimedOut(limit))?;
+    let status = status.map_err(|error| CallFailure::Lost(error.to_string()))?;
+    let code = status.code().ok_or_else(|| CallFailure::Lost(status.to_string()))?;
+    Ok(CommandOutput { stdout, stderr, code })
 }
 
 /// Reads to the end and keeps the first part, so that a talkative program does not block.
@@ -97,7 +97,7 @@ pub async fn make_private(directory: &Path) -> Result<(), ActivityError> {
 
 /// A command that ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Ended {
+pub struct CommandOutput {
     /// What it wrote to standard output.
     pub stdout: Vec<u8>,
     /// What it wrote to standard error.
@@ -106,9 +106,9 @@ pub struct Ended {
     pub code: i32,
 }
 
-impl Ended {
+impl CommandOutput {
     /// What it said, for people: standard error, else standard output.
-    pub fn in_words(&self) -> String {
+    pub fn describe(&self) -> String {
         let said = if self.stderr.is_empty() { &self.stdout } else { &self.stderr };
         String::from_utf8_lossy(said).trim().to_owned()
     }

@@ -11,12 +11,12 @@ mod plugin;
 pub(crate) mod refusal;
 
 use crate::client::{Cluster, Settings};
-use crate::connect::access::Access;
+use crate::connect::access::ApiAccess;
 use crate::connect::error::ConnectError;
 use crate::connect::kubeconfig::{Connection, Kubeconfig};
-use crate::connect::plugin::Attendance;
+use crate::connect::plugin::Interactivity;
 use crate::limiter::Limiter;
-use crate::transport::Link;
+use crate::transport::ApiTransport;
 
 impl Connection {
     /// The names of the contexts that the kubeconfig has; none if it can't be read.
@@ -29,8 +29,8 @@ impl Connection {
         self.access().is_ok_and(|access| !access.verifies_server())
     }
 
-    fn access(&self) -> Result<Access, ConnectError> {
-        Access::to(Kubeconfig::read(self)?.target(self.context.as_deref())?)
+    fn access(&self) -> Result<ApiAccess, ConnectError> {
+        ApiAccess::to(Kubeconfig::read(self)?.target(self.context.as_deref())?)
     }
 
     /// What the kubeconfig's cluster has under this name among its extensions. Whatever is wrong with a kubeconfig is said when connecting.
@@ -50,16 +50,16 @@ impl Cluster {
     pub async fn connect_with(connection: &Connection, settings: Settings) -> Result<Self, ConnectError> {
         let access = connection.access()?;
         let (address, proxy) = (access.server(), access.proxy.clone());
-        let client = access.client(Attendance::Attended).await?;
-        let mut link = Link::new(Some(connection.clone()), client, Limiter::new(settings.budget), settings.clock);
-        link.address = address;
-        link.proxy = proxy;
-        Self::over(link, settings.external, settings.cloud).await
+        let client = access.client(Interactivity::Attended).await?;
+        let mut transport = ApiTransport::new(Some(connection.clone()), client, Limiter::new(settings.budget), settings.clock);
+        transport.address = address;
+        transport.proxy = proxy;
+        Self::over(transport, settings.external, settings.cloud).await
     }
 
     /// Whether the login is a token that only pods of the cluster can check: nobody is let in by it while they have no network.
     pub async fn login_needs_pods(&self) -> bool {
-        match &self.link.kubeconfig {
+        match &self.transport.kubeconfig {
             None => false,
             Some(connection) => match connection.access() {
                 Ok(access) => access.needs_pods().await,

@@ -12,7 +12,7 @@ use crate::text::hex;
 
 /// A copy that is on the disk.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Kept {
+pub struct BackupFile {
     /// Where it is, 0600.
     pub path: String,
     /// SHA-256 of it, in hexadecimal digits.
@@ -26,7 +26,7 @@ impl Cluster {
     }
 
     /// Keeps a text in a run's own folder, under a name that carries its digest.
-    pub async fn keep_copy(&self, folder: &str, name: &str, text: &str) -> Result<Kept, ActivityError> {
+    pub async fn keep_copy(&self, folder: &str, name: &str, text: &str) -> Result<BackupFile, ActivityError> {
         let folder = self.make_folder(folder).await?;
         let sha256 = hex(&digest(&SHA256, text.as_bytes()));
         let path = folder.join(format!("{name}-{}.json", &sha256[..16]));
@@ -35,7 +35,7 @@ impl Cluster {
                 format!("{} can't be written: {error}; free up space or choose another journal, then retry", path.display());
             ActivityError::transient("backup-not-written", message)
         })?;
-        Ok(Kept { path: path.display().to_string(), sha256 })
+        Ok(BackupFile { path: path.display().to_string(), sha256 })
     }
 }
 

@@ -6,14 +6,14 @@ use crate::api::{Projection, Query};
 use crate::client::Cluster;
 use crate::error::CallError;
 use crate::transport::ApiResponse;
-use crate::views::{ListPage, Served};
+use crate::views::{ApiResource, ListPage};
 
 impl Cluster {
     /// Lists all objects of a kind page by page and hands each over at once, so that never more than a page is held; none of them
     /// if the cluster does not serve the kind.
     pub async fn each_object(
         &self,
-        served: Served<'_>,
+        served: ApiResource<'_>,
         labels: Option<&str>,
         mut take: impl FnMut(Value) + Send,
     ) -> Result<(), CallError> {
@@ -32,7 +32,7 @@ impl Cluster {
     /// Reads one object, or only its metadata, so that the rest of it does not leave the server; `None` if it does not exist.
     pub async fn one_object(
         &self,
-        served: Served<'_>,
+        served: ApiResource<'_>,
         (namespace, name): (&str, &str),
         only_metadata: bool,
     ) -> Result<Option<Value>, CallError> {
@@ -45,16 +45,16 @@ impl Cluster {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{OPERATORS, Server};
+    use crate::testing::{FakeApiServer, OPERATORS};
 
     #[tokio::test(start_paused = true)]
     async fn every_page_is_read_and_an_unserved_kind_is_empty() {
-        let server = Server::healthy();
+        let server = FakeApiServer::healthy();
         server.page(2);
         let cluster = server.cluster().await;
         let count = async |api_version, plural| {
             let mut seen = 0_usize;
-            cluster.each_object(Served { api_version, plural }, None, |_| seen += 1).await.map(|()| seen)
+            cluster.each_object(ApiResource { api_version, plural }, None, |_| seen += 1).await.map(|()| seen)
         };
         let operators = count("config.openshift.io/v1", "clusteroperators").await.unwrap();
         assert!(operators > 2, "{operators}");

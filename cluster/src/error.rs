@@ -11,7 +11,7 @@ use windlass_engine::ActivityError;
 
 /// One call to the API server, for messages.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Call {
+pub struct ApiCall {
     /// The verb as permissions name it: `get`, `patch`.
     pub verb: &'static str,
     /// The API group; empty for the core group.
@@ -24,7 +24,7 @@ pub struct Call {
     pub name: Option<String>,
 }
 
-impl Call {
+impl ApiCall {
     /// Whether the call changes anything, as far as its verb tells.
     pub fn is_write(&self) -> bool {
         !matches!(self.verb, "get" | "list" | "watch")
@@ -43,7 +43,7 @@ impl Call {
     }
 }
 
-impl fmt::Display for Call {
+impl fmt::Display for ApiCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.verb, self.resource)?;
         self.name.iter().try_for_each(|name| write!(f, "/{name}"))?;
@@ -53,7 +53,7 @@ impl fmt::Display for Call {
 
 /// How a call ended, short of success.
 #[derive(Debug)]
-pub enum Failure {
+pub enum CallFailure {
     /// The server answered with an error.
     Answered {
         /// What it said.
@@ -80,9 +80,9 @@ pub enum Failure {
 #[error("{}", self.message())]
 pub struct CallError {
     /// The call.
-    pub call: Box<Call>,
+    pub call: Box<ApiCall>,
     /// How it ended.
-    pub failure: Failure,
+    pub failure: CallFailure,
 }
 
 impl CallError {
@@ -98,7 +98,7 @@ impl CallError {
 
     /// Whether the login has ended.
     pub fn is_unauthorized(&self) -> bool {
-        self.code() == Some(401) || matches!(self.failure, Failure::NoCredentials(_))
+        self.code() == Some(401) || matches!(self.failure, CallFailure::NoCredentials(_))
     }
 
     /// Whether the permission is missing.
@@ -108,32 +108,32 @@ impl CallError {
 
     fn code(&self) -> Option<u16> {
         match &self.failure {
-            Failure::Answered { status, .. } => Some(status.code),
-            Failure::NotSent(_)
-            | Failure::Lost(_)
-            | Failure::TimedOut(_)
-            | Failure::NoCredentials(_)
-            | Failure::Fenced(_)
-            | Failure::Unreadable(_) => None,
+            CallFailure::Answered { status, .. } => Some(status.code),
+            CallFailure::NotSent(_)
+            | CallFailure::Lost(_)
+            | CallFailure::TimedOut(_)
+            | CallFailure::NoCredentials(_)
+            | CallFailure::Fenced(_)
+            | CallFailure::Unreadable(_) => None,
         }
     }
 
     fn message(&self) -> String {
         let call = &self.call;
         match &self.failure {
-            Failure::Answered { status, .. } if status.code == 401 => {
+            CallFailure::Answered { status, .. } if status.code == 401 => {
                 format!("{call}: {LOGIN_ENDED}")
             }
-            Failure::Answered { status, .. } if status.code == 403 => {
+            CallFailure::Answered { status, .. } if status.code == 403 => {
                 format!("{call}: permission missing: {}; ask for it, then retry", call.permission())
             }
-            Failure::Answered { status, .. } => format!("{call}: the server answered {}: {}", status.code, said(status)),
-            Failure::NotSent(cause) => format!("{call}: no connection: {cause}"),
-            Failure::Lost(cause) => format!("{call}: the connection was lost before the answer: {cause}"),
-            Failure::TimedOut(limit) => format!("{call}: no answer within {} s", limit.as_secs()),
-            Failure::NoCredentials(cause) => format!("{call}: no credentials: {cause}; log in again, then retry"),
-            Failure::Fenced(cause) => format!("{call}: not sent: {cause}"),
-            Failure::Unreadable(cause) => format!("{call}: unexpected answer: {cause}"),
+            CallFailure::Answered { status, .. } => format!("{call}: the server answered {}: {}", status.code, said(status)),
+            CallFailure::NotSent(cause) => format!("{call}: no connection: {cause}"),
+            CallFailure::Lost(cause) => format!("{call}: the connection was lost before the answer: {cause}"),
+            CallFailure::TimedOut(limit) => format!("{call}: no answer within {} s", limit.as_secs()),
+            CallFailure::NoCredentials(cause) => format!("{call}: no credentials: {cause}; log in again, then retry"),
+            CallFailure::Fenced(cause) => format!("{call}: not sent: {cause}"),
+            CallFailure::Unreadable(cause) => format!("{call}: unexpected answer: {cause}"),
         }
     }
 }
@@ -151,20 +151,20 @@ pub fn classify(error: &CallError) -> ActivityError {
     let message = error.to_string();
     let write = error.call.is_write();
     match &error.failure {
-        Failure::Answered { status, retry_after } => {
+        CallFailure::Answered { status, retry_after } => {
             let verdict = if write { refused_write(status, *retry_after, message) } else { refused_read(status, message) };
             retry_after.map_or(verdict.clone(), |delay| verdict.retry_after(delay))
         }
-        Failure::NotSent(_) => ActivityError::transient("unreachable", message),
-        Failure::NoCredentials(_) => ActivityError::transient("unauthorized", message),
-        Failure::Fenced(_) => ActivityError::transient(ActivityError::FENCED, message),
-        Failure::Lost(_) if write => ActivityError::unknown("connection-lost", message),
-        Failure::TimedOut(_) if write => ActivityError::unknown("timeout", message),
-        Failure::Lost(_) => ActivityError::transient("connection-lost", message),
-        Failure::TimedOut(_) => ActivityError::transient("timeout", message),
+        CallFailure::NotSent(_) => ActivityError::transient("unreachable", message),
+        CallFailure::NoCredentials(_) => ActivityError::transient("unauthorized", message),
+        CallFailure::Fenced(_) => ActivityError::transient(ActivityError::FENCED, message),
+        CallFailure::Lost(_) if write => ActivityError::unknown("connection-lost", message),
+        CallFailure::TimedOut(_) if write => ActivityError::unknown("timeout", message),
+        CallFailure::Lost(_) => ActivityError::transient("connection-lost", message),
+        CallFailure::TimedOut(_) => ActivityError::transient("timeout", message),
         // The write took effect, only its result can't be read: the next look at the object tells.
-        Failure::Unreadable(_) if write => ActivityError::unknown("unreadable", message),
-        Failure::Unreadable(_) => ActivityError::permanent("unreadable", message),
+        CallFailure::Unreadable(_) if write => ActivityError::unknown("unreadable", message),
+        CallFailure::Unreadable(_) => ActivityError::permanent("unreadable", message),
     }
 }
 
@@ -214,8 +214,8 @@ mod tests {
 
     use super::*;
 
-    fn call(verb: &'static str) -> Call {
-        Call {
+    fn call(verb: &'static str) -> ApiCall {
+        ApiCall {
             verb,
             group: "machineconfiguration.openshift.io".to_owned(),
             resource: "machineconfigpools".to_owned(),
@@ -224,9 +224,9 @@ mod tests {
         }
     }
 
-    fn answered(code: u16, retry_after: Option<u64>) -> Failure {
+    fn answered(code: u16, retry_after: Option<u64>) -> CallFailure {
         let status = Status::failure("said the server", "Reason").with_code(code).boxed();
-        Failure::Answered { status, retry_after: retry_after.map(Duration::from_secs) }
+        CallFailure::Answered { status, retry_after: retry_after.map(Duration::from_secs) }
     }
 
     #[test]
@@ -239,8 +239,8 @@ mod tests {
         check("get", answered(500, None), Transient, "server-error");
         check("get", answered(504, None), Transient, "server-error");
         check("get", answered(403, None), Permanent, "forbidden");
-        check("get", Failure::Lost("reset".to_owned()), Transient, "connection-lost");
-        check("list", Failure::TimedOut(Duration::from_secs(30)), Transient, "timeout");
+        check("get", CallFailure::Lost("reset".to_owned()), Transient, "connection-lost");
+        check("list", CallFailure::TimedOut(Duration::from_secs(30)), Transient, "timeout");
         check("patch", answered(400, None), Permanent, "refused");
         check("patch", answered(401, None), Transient, "unauthorized");
         check("patch", answered(409, None), Transient, "conflict");
@@ -248,10 +248,10 @@ mod tests {
         check("patch", answered(500, None), Unknown, "server-error");
         check("patch", answered(503, None), Unknown, "server-error");
         check("patch", answered(504, None), Unknown, "server-error");
-        check("patch", Failure::Lost("reset".to_owned()), Unknown, "connection-lost");
-        check("patch", Failure::TimedOut(Duration::from_secs(30)), Unknown, "timeout");
-        check("patch", Failure::NotSent("refused".to_owned()), Transient, "unreachable");
-        check("patch", Failure::Fenced("cluster c is now driven by ana".to_owned()), Transient, "fenced");
+        check("patch", CallFailure::Lost("reset".to_owned()), Unknown, "connection-lost");
+        check("patch", CallFailure::TimedOut(Duration::from_secs(30)), Unknown, "timeout");
+        check("patch", CallFailure::NotSent("refused".to_owned()), Transient, "unreachable");
+        check("patch", CallFailure::Fenced("cluster c is now driven by ana".to_owned()), Transient, "fenced");
         let shed = check("patch", answered(503, Some(3)), Transient, "unavailable");
         assert_eq!(shed.retry_after_seconds, Some(3));
         let throttled = check("patch", answered(429, Some(7)), Transient, "too-many-requests");

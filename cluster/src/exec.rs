@@ -12,9 +12,9 @@ use kube::core::Status as Refusal;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use crate::client::Cluster;
-use crate::command::Ended;
+use crate::command::CommandOutput;
 use crate::connect::error::{root_cause, sending_failed};
-use crate::error::{Call, CallError, Failure};
+use crate::error::{ApiCall, CallError, CallFailure};
 
 /// A command to be run in a container.
 #[derive(Clone, Copy, Debug)]
@@ -28,20 +28,20 @@ pub struct Exec<'a> {
     /// The command and its arguments; no shell reads them.
     pub words: &'a [&'a str],
     /// Whether it only looks.
-    pub purpose: Purpose,
+    pub effect: CommandEffect,
     /// How long it may take: a command that asks a server that hangs never ends.
     pub limit: Duration,
     /// As much output is read of each stream; more is an error.
-    pub most_bytes: u64,
+    pub max_bytes: u64,
 }
 
 /// What a command is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Purpose {
+pub enum CommandEffect {
     /// It changes nothing: it may be repeated. Only known read-only commands skip the lease check.
-    Look,
+    Read,
     /// It changes something: when its end is not heard, it is not known whether it did.
-    Act,
+    Write,
 }
 
 impl Cluster {
@@ -49,10 +49,10 @@ impl Cluster {
     ///
     /// # Errors
     /// [`CallError`]: for an act, `Lost` and `TimedOut` mean that it may have been done.
-    pub async fn exec(&self, exec: &Exec<'_>) -> Result<Ended, CallError> {
+    pub async fn exec(&self, exec: &Exec<'_>) -> Result<CommandOutput, CallError> {
         let mut stdout = Vec::new();
         let ended = self.exec_into(exec, &mut stdout).await?;
-        Ok(Ended { stdout, ..ended })
+        Ok(CommandOutput { stdout, ..ended })
     }
 
     /// As [`Cluster::exec`], but standard output goes where it is told as it comes, and is not in the result: for what is too much
@@ -64,12 +64,12 @@ impl Cluster {
         &'a self,
         exec: &'a Exec<'a>,
         stdout: &'a mut (dyn AsyncWrite + Send + Unpin),
-    ) -> BoxFuture<'a, Result<Ended, CallError>> {
+    ) -> BoxFuture<'a, Result<CommandOutput, CallError>> {
         Box::pin(async move {
-            let client = self.link.client().borrow().clone();
+            let client = self.transport.client().borrow().clone();
             let running = Box::pin(async {
                 let outcome = tokio::time::timeout(exec.limit, exec.run(client, stdout)).await;
-                outcome.unwrap_or(Err(Failure::TimedOut(exec.limit)))
+                outcome.unwrap_or(Err(CallFailure::TimedOut(exec.limit)))
             });
             let outcome = self.fenced(exec.call(), Some(exec.words), running).await;
             if outcome.as_ref().is_err_and(CallError::is_unauthorized) {
@@ -83,15 +83,15 @@ impl Cluster {
     /// write unless it is known to be read-only, whatever the caller declared.
     pub(crate) async fn fenced<T>(
         &self,
-        call: Call,
+        call: ApiCall,
         command: Option<&[&str]>,
-        operation: impl Future<Output = Result<T, Failure>>,
+        operation: impl Future<Output = Result<T, CallFailure>>,
     ) -> Result<T, CallError> {
-        let client = self.link.client().borrow().clone();
-        self.link.admit_turn().await;
+        let client = self.transport.client().borrow().clone();
+        self.transport.admit_turn().await;
         let may_write = call.is_write() || !command.is_none_or(is_read_only);
-        let passage = if may_write { self.link.admit_write(&client, &call).await? } else { None };
-        let outcome = self.link.judged(&client, &call, operation.await).await;
+        let passage = if may_write { self.transport.admit_write(&client, &call).await? } else { None };
+        let outcome = self.transport.judged(&client, &call, operation.await).await;
         if let Some(passage) = passage {
             passage.end(&outcome);
         }
@@ -100,11 +100,11 @@ impl Cluster {
 }
 
 impl Exec<'_> {
-    fn call(&self) -> Call {
-        Call {
-            verb: match self.purpose {
-                Purpose::Look => "get",
-                Purpose::Act => "create",
+    fn call(&self) -> ApiCall {
+        ApiCall {
+            verb: match self.effect {
+                CommandEffect::Read => "get",
+                CommandEffect::Write => "create",
             },
             group: String::new(),
             resource: "pods/exec".to_owned(),
@@ -113,7 +113,7 @@ impl Exec<'_> {
         }
     }
 
-    async fn run(&self, client: kube::Client, to: &mut (dyn AsyncWrite + Send + Unpin)) -> Result<Ended, Failure> {
+    async fn run(&self, client: kube::Client, to: &mut (dyn AsyncWrite + Send + Unpin)) -> Result<CommandOutput, CallFailure> {
         let pods: Api<Pod> = Api::namespaced(client, self.namespace);
         let params = AttachParams::default().stdin(false).stdout(true).stderr(true).container(self.container);
         let mut process = pods.exec(self.pod, self.words.iter().copied(), &params).await.map_err(|error| refused(&error))?;
@@ -121,24 +121,29 @@ impl Exec<'_> {
         // Too much output ends it at once: who does not read on would wait for ever.
         let status = async { Ok(status.await) };
         let mut said = Vec::new();
-        let ((), (), status) = tokio::try_join!(self.pour(stdout, to), self.pour(stderr, &mut said), status)?;
+        let ((), (), status) = tokio::try_join!(self.copy_stream(stdout, to), self.copy_stream(stderr, &mut said), status)?;
         let Some(status) = status else {
             let cause = process.join().await.err().map(|error| root_cause(&error));
-            return Err(Failure::Lost(cause.unwrap_or_else(|| "the exit status of the command is unknown".to_owned())));
+            return Err(CallFailure::Lost(cause.unwrap_or_else(|| "the exit status of the command is unknown".to_owned())));
         };
-        Ok(Ended { stdout: Vec::new(), stderr: said, code: exit_code(&status)? })
+        Ok(CommandOutput { stdout: Vec::new(), stderr: said, code: exit_code(&status)? })
     }
 
     /// Takes a stream to its end, as far as is allowed.
-    async fn pour(&self, mut from: impl AsyncRead + Unpin, to: &mut (dyn AsyncWrite + Send + Unpin)) -> Result<(), Failure> {
-        let kept = |error: std::io::Error| Failure::Unreadable(format!("the output of the command could not be stored: {error}"));
-        let (mut piece, mut left) = (vec![0; PIECE], self.most_bytes);
+    async fn copy_stream(
+        &self,
+        mut from: impl AsyncRead + Unpin,
+        to: &mut (dyn AsyncWrite + Send + Unpin),
+    ) -> Result<(), CallFailure> {
+        let kept =
+            |error: std::io::Error| CallFailure::Unreadable(format!("the output of the command could not be stored: {error}"));
+        let (mut piece, mut left) = (vec![0; PIECE], self.max_bytes);
         loop {
-            let read = from.read(&mut piece).await.map_err(|error| Failure::Lost(error.to_string()))?;
+            let read = from.read(&mut piece).await.map_err(|error| CallFailure::Lost(error.to_string()))?;
             if read == 0 {
                 return to.flush().await.map_err(kept);
             }
-            let over = || Failure::Unreadable(format!("the output of the command exceeds {} bytes", self.most_bytes));
+            let over = || CallFailure::Unreadable(format!("the output of the command exceeds {} bytes", self.max_bytes));
             left = left.checked_sub(read as u64).ok_or_else(over)?;
             to.write_all(&piece[..read]).await.map_err(kept)?;
         }
@@ -152,27 +157,27 @@ type Stream = Box<dyn AsyncRead + Send + Unpin>;
 
 type Streams = (Stream, Stream, BoxFuture<'static, Option<Status>>);
 
-fn streams(process: &mut AttachedProcess) -> Result<Streams, Failure> {
+fn streams(process: &mut AttachedProcess) -> Result<Streams, CallFailure> {
     match (process.stdout(), process.stderr(), process.take_status()) {
         (Some(stdout), Some(stderr), Some(status)) => Ok((Box::new(stdout), Box::new(stderr), Box::pin(status))),
-        _ => Err(Failure::Lost("the connection has no streams".to_owned())),
+        _ => Err(CallFailure::Lost("the connection has no streams".to_owned())),
     }
 }
 
 /// A command that ran ends with a status that has its exit code; anything else did not get so far.
-fn exit_code(status: &Status) -> Result<i32, Failure> {
+fn exit_code(status: &Status) -> Result<i32, CallFailure> {
     if status.status.as_deref() == Some("Success") {
         return Ok(0);
     }
     let causes = status.details.iter().flat_map(|details| details.causes.iter().flatten());
     let code =
         causes.filter(|cause| cause.reason.as_deref() == Some("ExitCode")).find_map(|cause| cause.message.as_ref()?.parse().ok());
-    code.ok_or_else(|| Failure::Lost(format!("the command did not finish: {}", status.message.clone().unwrap_or_default())))
+    code.ok_or_else(|| CallFailure::Lost(format!("the command did not finish: {}", status.message.clone().unwrap_or_default())))
 }
 
-fn refused(error: &kube::Error) -> Failure {
+fn refused(error: &kube::Error) -> CallFailure {
     if let kube::Error::Api(status) = error {
-        return Failure::Answered { status: Box::new(Refusal::clone(status)), retry_after: None };
+        return CallFailure::Answered { status: Box::new(Refusal::clone(status)), retry_after: None };
     }
     sending_failed(error)
 }
@@ -196,32 +201,32 @@ mod tests {
     use super::*;
     use crate::hosts::ssh::Ssh;
     use crate::lease::fence::Fence;
-    use crate::testing::Server;
+    use crate::testing::FakeApiServer;
 
     /// Catches: the fence trusts the purpose that a caller declares.
     #[tokio::test]
     async fn only_read_only_commands_are_sent_without_the_lease() {
-        let server = Server::healthy();
+        let server = FakeApiServer::healthy();
         let cluster = server.cluster().await;
-        cluster.link.guard(Fence::new(cluster.id().clone(), "former holder".to_owned(), 1));
+        cluster.transport.guard(Fence::new(cluster.id().clone(), "former holder".to_owned(), 1));
         let is_fenced = async |words: &[&str]| {
             let exec = Exec {
                 namespace: "default",
                 pod: "pod",
                 container: "main",
                 words,
-                purpose: Purpose::Look,
+                effect: CommandEffect::Read,
                 limit: Duration::from_secs(5),
-                most_bytes: 1024,
+                max_bytes: 1024,
             };
-            matches!(cluster.exec(&exec).await.unwrap_err().failure, Failure::Fenced(_))
+            matches!(cluster.exec(&exec).await.unwrap_err().failure, CallFailure::Fenced(_))
         };
         assert!(is_fenced(&["mv", "a", "b"]).await);
         assert!(is_fenced(&["chroot", "/rootfs", "systemctl", "reboot"]).await);
         assert!(!is_fenced(&["chroot", "/rootfs", "cat", "/proc/stat"]).await);
 
         let ssh = Ssh::new(&cluster, "192.0.2.1".parse().unwrap(), "root").unwrap();
-        assert!(ssh.command(&["mv", "a", "b"], Purpose::Look).await.is_err());
+        assert!(ssh.command(&["mv", "a", "b"], CommandEffect::Read).await.is_err());
         assert!(server.writes().is_empty());
     }
 }

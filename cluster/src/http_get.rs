@@ -14,13 +14,13 @@ use windlass_engine::secrets::REDACTED;
 
 use crate::client::Cluster;
 use crate::connect::error::root_cause;
-use crate::error::Call;
+use crate::error::ApiCall;
 
 /// A server that is there takes the connection at once.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
 /// A large cluster's alerts are some hundred kilobytes.
-const LARGEST_ANSWER: usize = 8 * 1024 * 1024;
+const MAX_RESPONSE_BYTES: usize = 8 * 1024 * 1024;
 
 #[derive(Default)]
 pub struct HttpGet<'a> {
@@ -67,20 +67,20 @@ impl Cluster {
 
     /// Whether the API server itself serves `url`.
     pub fn serves(&self, url: &Uri) -> bool {
-        self.external.http.is_api_server(&self.link, url)
+        self.external.http.is_api_server(&self.transport, url)
     }
 
     /// Reads JSON from a non-resource path of the API server. `name` identifies it in errors.
     pub async fn get_path(&self, name: &str, path: String) -> Result<Vec<u8>, String> {
         let request = Request::get(path).header(header::ACCEPT, "application/json").body(Vec::new());
         let request = request.map_err(|error| error.to_string())?;
-        let call = Call { verb: "get", group: String::new(), resource: name.to_owned(), namespace: None, name: None };
-        self.link.exchange(call, request).await.map_err(|error| error.to_string())
+        let call = ApiCall { verb: "get", group: String::new(), resource: name.to_owned(), namespace: None, name: None };
+        self.transport.exchange(call, request).await.map_err(|error| error.to_string())
     }
 
     /// The proxy through which the API server is reached.
     pub fn proxy(&self) -> Option<&Uri> {
-        self.link.proxy.as_ref()
+        self.transport.proxy.as_ref()
     }
 }
 
@@ -113,9 +113,9 @@ impl HttpGet<'_> {
 /// Sends a request and reads the answer up to a limit.
 async fn send(client: Client, request: Request<Body>) -> Result<HttpResponse, String> {
     let (parts, body) = client.send(request).await.map_err(|error| root_cause(&error))?.into_parts();
-    let body = Limited::new(body, LARGEST_ANSWER).collect().await.map_err(|error| {
+    let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|error| {
         let cause: &(dyn std::error::Error + 'static) = error.as_ref();
-        format!("the answer was cut off or is larger than {LARGEST_ANSWER} bytes: {}", root_cause(cause))
+        format!("the answer was cut off or is larger than {MAX_RESPONSE_BYTES} bytes: {}", root_cause(cause))
     })?;
     Ok(HttpResponse { status: parts.status, body: body.to_bytes().to_vec() })
 }

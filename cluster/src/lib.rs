@@ -28,7 +28,7 @@
 //!
 //! ```compile_fail,E0616
 //! fn bypass(cluster: &windlass_cluster::Cluster) {
-//!     let _ = &cluster.link;
+//!     let _ = &cluster.transport;
 //! }
 //! ```
 
@@ -66,10 +66,10 @@ pub use api::{FIELD_MANAGER, Patch, Query};
 pub use client::{Cluster, Settings};
 pub use connect::error::ConnectError;
 pub use connect::kubeconfig::Connection;
-pub use error::{Call, CallError, Failure, classify, retry_on_conflict};
+pub use error::{ApiCall, CallError, CallFailure, classify, retry_on_conflict};
 pub use external::ExternalTransport;
 pub use ids::{Channel, ClusterId, HealthCheckName, NodeName, PoolName, RenderedConfig, ServerId};
 pub use limiter::CallBudget;
 pub use name::cluster_name;
 pub use plain_http::PlainHttp;
-pub use snapshot::{ApiState, Objects, Snapshot, Trouble, TroubleSort, WatchState, Watches, membership};
+pub use snapshot::{ApiState, Objects, Snapshot, WatchProblem, WatchProblemKind, WatchState, Watches, membership};

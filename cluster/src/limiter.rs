@@ -8,7 +8,7 @@ use tokio::time::Instant;
 /// Lets through a burst of calls and then a steady rate.
 #[derive(Debug)]
 pub(crate) struct Limiter {
-    budget: Option<Budget>,
+    budget: Option<TokenBucket>,
 }
 
 /// How many calls may be made.
@@ -27,7 +27,7 @@ impl CallBudget {
 }
 
 #[derive(Debug)]
-struct Budget {
+struct TokenBucket {
     interval: Duration,
     burst: Duration,
     /// When the bucket would be full again; a call that finds it further than `burst` ahead has to wait.
@@ -38,7 +38,7 @@ impl Limiter {
     pub(crate) fn new(budget: Option<CallBudget>) -> Self {
         let budget = budget.map(|budget| {
             let interval = Duration::from_secs(1) / budget.per_second.max(1);
-            Budget { interval, burst: interval * budget.burst.max(1), full_at: Mutex::new(Instant::now()) }
+            TokenBucket { interval, burst: interval * budget.burst.max(1), full_at: Mutex::new(Instant::now()) }
         });
         Self { budget }
     }
@@ -51,7 +51,7 @@ impl Limiter {
     }
 }
 
-impl Budget {
+impl TokenBucket {
     fn reserve(&self, now: Instant) -> Instant {
         let mut full_at = self.full_at.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         *full_at = (*full_at).max(now) + self.interval;

@@ -10,29 +10,29 @@ use crate::views::{ClusterVersion, MachineConfigPool, View};
 
 /// The newest generation of each object that a single call has brought.
 #[derive(Debug, Default)]
-pub(crate) struct Floor {
-    seen: Mutex<BTreeMap<(String, String), Generation>>,
+pub(crate) struct ReadYourWrites {
+    seen: Mutex<BTreeMap<(String, String), ObjectGeneration>>,
 }
 
 /// A generation counts within the life of one object.
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct Generation {
+struct ObjectGeneration {
     uid: String,
     number: i64,
 }
 
-impl Generation {
+impl ObjectGeneration {
     fn of(metadata: &ObjectMeta) -> Self {
         Self { uid: metadata.uid.clone().unwrap_or_default(), number: metadata.generation.unwrap_or_default() }
     }
 }
 
-impl Floor {
+impl ReadYourWrites {
     /// Takes note of an object that a single call has brought.
     pub(crate) fn note(&self, plural: &str, metadata: &ObjectMeta) {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (plural.to_owned(), metadata.name.clone().unwrap_or_default());
-        let now = Generation::of(metadata);
+        let now = ObjectGeneration::of(metadata);
         match seen.get_mut(&key) {
             Some(known) if known.uid == now.uid => known.number = known.number.max(now.number),
             Some(known) => *known = now,
@@ -63,14 +63,14 @@ mod tests {
     #[test]
     fn a_picture_older_than_our_own_write_is_not_judged() {
         let check = |uid: &str, generation: i64, expect: bool| {
-            let floor = Floor::default();
+            let read_your_writes = ReadYourWrites::default();
             let mut snapshot = healthy();
             pool(&mut snapshot, "worker", |pool| pool.metadata.uid = Some("1".to_owned()));
             let mut written = snapshot.pool(&"worker".into()).unwrap().clone();
             written.metadata.uid = Some(uid.to_owned());
             written.metadata.generation = Some(generation);
-            floor.note(MachineConfigPool::RESOURCE.plural, &written.metadata);
-            assert_eq!(floor.is_reached(&snapshot), expect);
+            read_your_writes.note(MachineConfigPool::RESOURCE.plural, &written.metadata);
+            assert_eq!(read_your_writes.is_reached(&snapshot), expect);
         };
         check("1", 1, true);
         check("1", 2, true);

@@ -12,11 +12,11 @@ const RESOLUTION_MICROS: i64 = 1_500_000;
 /// What is known of the cluster's clock, from the `Date` of its answers and the times in its objects.
 #[derive(Debug, Default)]
 pub(crate) struct ServerTime {
-    seen: Mutex<Seen>,
+    seen: Mutex<ClockSamples>,
 }
 
 #[derive(Debug, Default)]
-struct Seen {
+struct ClockSamples {
     ahead_micros: i64,
     latest: Timestamp,
 }

@@ -51,23 +51,23 @@ pub struct WatchState {
     /// When it last brought something; none before the first whole list.
     pub as_of: Option<Timestamp>,
     /// What keeps it from following the cluster.
-    pub trouble: Option<Trouble>,
+    pub trouble: Option<WatchProblem>,
 }
 
 /// What keeps a watch from following the cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Trouble {
+pub struct WatchProblem {
     /// Since when, by our clock.
     pub since: Timestamp,
     /// What went wrong.
     pub error: String,
     /// What sort of thing it is.
-    pub sort: TroubleSort,
+    pub sort: WatchProblemKind,
 }
 
 /// What sort of trouble a watch has.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum TroubleSort {
+pub enum WatchProblemKind {
     /// The server is away.
     Connection,
     /// The server no longer accepts the login.
@@ -113,19 +113,19 @@ impl Watches {
         [&mut self.versions, &mut self.operators, &mut self.pools, &mut self.nodes]
     }
 
-    fn first(&self, sort: TroubleSort) -> Option<&Trouble> {
+    fn first(&self, sort: WatchProblemKind) -> Option<&WatchProblem> {
         self.all().into_iter().filter_map(|watch| watch.trouble.as_ref()).filter(|t| t.sort == sort).min_by_key(|t| t.since)
     }
 
     /// Whether the API server can be followed: one watch that can't is enough to distrust the picture.
     pub fn api(&self) -> ApiState {
-        if let Some(trouble) = self.first(TroubleSort::Permission) {
+        if let Some(trouble) = self.first(WatchProblemKind::Permission) {
             return ApiState::Forbidden { error: trouble.error.clone() };
         }
-        if let Some(Trouble { since, error, .. }) = self.first(TroubleSort::Login) {
+        if let Some(WatchProblem { since, error, .. }) = self.first(WatchProblemKind::Login) {
             return ApiState::LoginEnded { since: *since, error: error.clone() };
         }
-        if let Some(Trouble { since, error, .. }) = self.first(TroubleSort::Connection) {
+        if let Some(WatchProblem { since, error, .. }) = self.first(WatchProblemKind::Connection) {
             return ApiState::Lost { since: *since, error: error.clone() };
         }
         let complete = self.all().into_iter().all(|watch| watch.as_of.is_some());

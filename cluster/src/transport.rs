@@ -15,11 +15,11 @@ use windlass_engine::{Clock, Timestamp};
 use crate::connect::error::{root_cause, sending_failed};
 use crate::connect::kubeconfig::Connection;
 use crate::connect::refusal::{Refusals, is_ready, not_ready};
-use crate::error::{Call, CallError, Failure};
-use crate::lease::fence::{Fence, Passage};
+use crate::error::{ApiCall, CallError, CallFailure};
+use crate::lease::fence::{Fence, WritePermit};
 use crate::lease::{self, Holder};
 use crate::limiter::Limiter;
-use crate::read_your_writes::Floor;
+use crate::read_your_writes::ReadYourWrites;
 use crate::server_time::ServerTime;
 use crate::views::{Lease, View};
 
@@ -28,15 +28,15 @@ use crate::views::{Lease, View};
 pub(crate) const CALL_LIMIT: Duration = Duration::from_secs(30);
 
 /// Is told of calls.
-type Listener = Box<dyn Fn(&Call) + Send + Sync>;
+type Listener = Box<dyn Fn(&ApiCall) + Send + Sync>;
 
 /// The link to one API server.
-pub(crate) struct Link {
+pub(crate) struct ApiTransport {
     /// Read again when the login expires; `None` for a ready-made client.
     pub(crate) kubeconfig: Option<Connection>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) time: ServerTime,
-    pub(crate) floor: Floor,
+    pub(crate) read_your_writes: ReadYourWrites,
     /// The server's address.
     pub(crate) address: String,
     pub(crate) proxy: Option<http::Uri>,
@@ -59,13 +59,13 @@ pub(crate) struct LoginEnded {
     pub(crate) note: Option<String>,
 }
 
-impl Link {
+impl ApiTransport {
     pub(crate) fn new(kubeconfig: Option<Connection>, client: Client, limiter: Limiter, clock: Arc<dyn Clock>) -> Self {
         Self {
             kubeconfig,
             clock,
             time: ServerTime::default(),
-            floor: Floor::default(),
+            read_your_writes: ReadYourWrites::default(),
             address: "memory://".to_owned(),
             proxy: None,
             client: watch::Sender::new(client),
@@ -122,7 +122,7 @@ impl Link {
     }
 
     /// Makes one call and returns the body of its answer. Behind a fence, a write that may not be made is not sent.
-    pub(crate) async fn exchange(&self, call: Call, request: Request<Vec<u8>>) -> Result<Vec<u8>, CallError> {
+    pub(crate) async fn exchange(&self, call: ApiCall, request: Request<Vec<u8>>) -> Result<Vec<u8>, CallError> {
         let client = self.client.borrow().clone();
         // Its turn comes first: between the look at the lease and the sending there must be no waiting.
         self.limiter.admit().await;
@@ -138,7 +138,7 @@ impl Link {
     pub(crate) async fn exchange_unfenced(
         &self,
         client: Option<Client>,
-        call: Call,
+        call: ApiCall,
         request: Request<Vec<u8>>,
     ) -> Result<Vec<u8>, CallError> {
         let client = client.unwrap_or_else(|| self.client.borrow().clone());
@@ -147,7 +147,7 @@ impl Link {
     }
 
     /// Lets a call pass that changes something, if there is a fence; everything else needs none.
-    pub(crate) async fn admit(&self, client: &Client, call: &Call) -> Result<Option<Passage>, CallError> {
+    pub(crate) async fn admit(&self, client: &Client, call: &ApiCall) -> Result<Option<WritePermit>, CallError> {
         if !call.is_write() || call.is_review() {
             return Ok(None);
         }
@@ -155,23 +155,30 @@ impl Link {
     }
 
     /// Checks the lease, whatever the verb of the call.
-    pub(crate) async fn admit_write(&self, client: &Client, call: &Call) -> Result<Option<Passage>, CallError> {
+    pub(crate) async fn admit_write(&self, client: &Client, call: &ApiCall) -> Result<Option<WritePermit>, CallError> {
         let fence = self.fence.read().unwrap_or_else(PoisonError::into_inner).clone();
         let Some(fence) = fence else { return Ok(None) };
-        let read_lease = || read_alone::<Lease>(self, Some(client.clone()), Some(lease::NAMESPACE), lease::NAME);
+        let read_lease = || get_unfenced::<Lease>(self, Some(client.clone()), Some(lease::NAMESPACE), lease::NAME);
         fence.admit(call, self.clock.as_ref(), &self.time, read_lease).await.map(Some)
     }
 
     /// Takes note of how a call ended, and makes of a refusal that will pass what it is: a server that is not ready.
-    pub(crate) async fn judged<T>(&self, client: &Client, call: &Call, outcome: Result<T, Failure>) -> Result<T, Failure> {
+    pub(crate) async fn judged<T>(
+        &self,
+        client: &Client,
+        call: &ApiCall,
+        outcome: Result<T, CallFailure>,
+    ) -> Result<T, CallFailure> {
         match outcome {
-            Err(Failure::Answered { status, .. }) if status.code == 403 && !self.refuses(client, call).await => Err(not_ready()),
+            Err(CallFailure::Answered { status, .. }) if status.code == 403 && !self.refuses(client, call).await => {
+                Err(not_ready())
+            }
             Ok(answer) => {
                 self.refusals.note_granted(call);
                 Ok(answer)
             }
             Err(failure) => {
-                if matches!(failure, Failure::NotSent(_) | Failure::Lost(_)) {
+                if matches!(failure, CallFailure::NotSent(_) | CallFailure::Lost(_)) {
                     self.refusals.note_away(self.clock.now());
                 }
                 Err(failure)
@@ -180,7 +187,7 @@ impl Link {
     }
 
     /// Whether a permission is missing, after the server answered 403.
-    pub(crate) async fn refuses(&self, client: &Client, call: &Call) -> bool {
+    pub(crate) async fn refuses(&self, client: &Client, call: &ApiCall) -> bool {
         let ready = is_ready(client).await;
         self.refusals.is_final(call, ready, self.clock.now())
     }
@@ -189,21 +196,21 @@ impl Link {
     fn answer<'a>(
         &'a self,
         client: Client,
-        call: &'a Call,
+        call: &'a ApiCall,
         request: Request<Vec<u8>>,
-    ) -> BoxFuture<'a, Result<Vec<u8>, Failure>> {
+    ) -> BoxFuture<'a, Result<Vec<u8>, CallFailure>> {
         if let Some(listener) = self.listener.get() {
             listener(call);
         }
         Box::pin(async move {
-            let outcome = self.answer_once(client.clone(), request).await;
+            let outcome = self.send_once(client.clone(), request).await;
             self.judged(&client, call, outcome).await
         })
     }
 
-    async fn answer_once(&self, client: Client, request: Request<Vec<u8>>) -> Result<Vec<u8>, Failure> {
-        let answer = tokio::time::timeout(CALL_LIMIT, answer_to(client, request)).await;
-        let (status, headers, body) = answer.unwrap_or(Err(Failure::TimedOut(CALL_LIMIT)))?;
+    async fn send_once(&self, client: Client, request: Request<Vec<u8>>) -> Result<Vec<u8>, CallFailure> {
+        let answer = tokio::time::timeout(CALL_LIMIT, send_request(client, request)).await;
+        let (status, headers, body) = answer.unwrap_or(Err(CallFailure::TimedOut(CALL_LIMIT)))?;
         if let Some(date) = headers.get(header::DATE).and_then(|date| date.to_str().ok()) {
             self.time.note_date(date, self.clock.now());
         }
@@ -211,14 +218,14 @@ impl Link {
     }
 }
 
-async fn answer_to(client: Client, request: Request<Vec<u8>>) -> Result<(StatusCode, HeaderMap, Vec<u8>), Failure> {
+async fn send_request(client: Client, request: Request<Vec<u8>>) -> Result<(StatusCode, HeaderMap, Vec<u8>), CallFailure> {
     let response = client.send(request.map(kube::client::Body::from)).await.map_err(|error| sending_failed(&error))?;
     let (parts, body) = response.into_parts();
-    let body = body.collect().await.map_err(|error| Failure::Lost(root_cause(&error)))?;
+    let body = body.collect().await.map_err(|error| CallFailure::Lost(root_cause(&error)))?;
     Ok((parts.status, parts.headers, body.to_bytes().to_vec()))
 }
 
-fn refusal(code: StatusCode, headers: &HeaderMap, body: &[u8]) -> Failure {
+fn refusal(code: StatusCode, headers: &HeaderMap, body: &[u8]) -> CallFailure {
     let mut status = serde_json::from_slice::<Status>(body).unwrap_or_else(|_| {
         // Proxies and load balancers answer with a page of their own.
         Status::failure(code.canonical_reason().unwrap_or("no reason given"), "")
@@ -226,16 +233,16 @@ fn refusal(code: StatusCode, headers: &HeaderMap, body: &[u8]) -> Failure {
     status.code = code.as_u16();
     let header = headers.get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
     let detail = status.details.as_ref().map(|details| u64::from(details.retry_after_seconds)).filter(|seconds| *seconds > 0);
-    Failure::Answered { status: status.boxed(), retry_after: header.or(detail).map(Duration::from_secs) }
+    CallFailure::Answered { status: status.boxed(), retry_after: header.or(detail).map(Duration::from_secs) }
 }
 
-pub(crate) fn call_on<K: View>(verb: &'static str, namespace: Option<&str>, name: Option<&str>) -> Call {
+pub(crate) fn call_on<K: View>(verb: &'static str, namespace: Option<&str>, name: Option<&str>) -> ApiCall {
     K::RESOURCE.call(verb, namespace, name)
 }
 
 /// Reads one object, with a client that is not in place yet if one is given; `None` if it does not exist.
-pub(crate) async fn read_alone<K: View>(
-    link: &Link,
+pub(crate) async fn get_unfenced<K: View>(
+    transport: &ApiTransport,
     candidate: Option<kube::Client>,
     namespace: Option<&str>,
     name: &str,
@@ -243,25 +250,25 @@ pub(crate) async fn read_alone<K: View>(
     let call = call_on::<K>("get", namespace, Some(name));
     let request = kube::core::Request::new(K::url_path(&(), namespace)).get(name, &GetParams::default());
     let request = request.map_err(|error| unreadable(&call, &error))?;
-    match link.exchange_unfenced(candidate, call.clone(), request).await {
+    match transport.exchange_unfenced(candidate, call.clone(), request).await {
         Ok(body) => ApiResponse::new(call, body)?.parse(K::from_json).map(Some),
         Err(error) if error.is_not_found() => Ok(None),
         Err(error) => Err(error),
     }
 }
 
-pub(crate) fn unreadable(call: &Call, error: &dyn std::error::Error) -> CallError {
-    CallError { call: call.clone().into(), failure: Failure::Unreadable(error.to_string()) }
+pub(crate) fn unreadable(call: &ApiCall, error: &dyn std::error::Error) -> CallError {
+    CallError { call: call.clone().into(), failure: CallFailure::Unreadable(error.to_string()) }
 }
 
 /// The body of a successful call.
 pub(crate) struct ApiResponse {
-    call: Call,
+    call: ApiCall,
     body: String,
 }
 
 impl ApiResponse {
-    pub(crate) fn new(call: Call, body: Vec<u8>) -> Result<Self, CallError> {
+    pub(crate) fn new(call: ApiCall, body: Vec<u8>) -> Result<Self, CallError> {
         let body = String::from_utf8(body).map_err(|error| unreadable(&call, &error))?;
         Ok(Self { call, body })
     }

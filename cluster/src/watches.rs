@@ -15,8 +15,8 @@ use crate::connect::error::{LoginError, root_cause};
 use crate::connect::refusal::NOT_READY;
 use crate::error::LOGIN_ENDED;
 use crate::ids::ClusterId;
-use crate::snapshot::{Objects, Snapshot, Trouble, TroubleSort, WatchState};
-use crate::transport::{Link, call_on, read_alone};
+use crate::snapshot::{Objects, Snapshot, WatchProblem, WatchProblemKind, WatchState};
+use crate::transport::{ApiTransport, call_on, get_unfenced};
 use crate::views::{ClusterOperator, ClusterVersion, Condition, Conditions as _, MachineConfigPool, Node, View};
 
 /// How often a healthy server is asked whether the watches still follow it: a dropped connection can stay silent for
@@ -30,26 +30,26 @@ const LAG_LIMIT: Duration = Duration::from_secs(5);
 const RETURN_CHECK: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(15));
 
 /// The running watches; dropping it ends them.
-pub(crate) struct Cache {
+pub(crate) struct WatchCache {
     board: Arc<watch::Sender<Snapshot>>,
     tasks: Vec<JoinHandle<()>>,
 }
 
-impl Drop for Cache {
+impl Drop for WatchCache {
     fn drop(&mut self) {
         self.tasks.iter().for_each(JoinHandle::abort);
     }
 }
 
-impl Cache {
-    pub(crate) fn start(link: Arc<Link>, id: ClusterId) -> Self {
+impl WatchCache {
+    pub(crate) fn start(transport: Arc<ApiTransport>, id: ClusterId) -> Self {
         let board = Arc::new(watch::Sender::new(Snapshot::default()));
         let tasks = vec![
-            tokio::spawn(follow::<ClusterVersion>(link.clone(), board.clone())),
-            tokio::spawn(follow::<ClusterOperator>(link.clone(), board.clone())),
-            tokio::spawn(follow::<MachineConfigPool>(link.clone(), board.clone())),
-            tokio::spawn(follow::<Node>(link.clone(), board.clone())),
-            tokio::spawn(guard(link, id, board.clone())),
+            tokio::spawn(follow::<ClusterVersion>(transport.clone(), board.clone())),
+            tokio::spawn(follow::<ClusterOperator>(transport.clone(), board.clone())),
+            tokio::spawn(follow::<MachineConfigPool>(transport.clone(), board.clone())),
+            tokio::spawn(follow::<Node>(transport.clone(), board.clone())),
+            tokio::spawn(guard(transport, id, board.clone())),
         ];
         Self { board, tasks }
     }
@@ -162,8 +162,8 @@ impl Watched for Node {
 }
 
 /// Follows one kind for ever; begins anew whenever the link's client is put in place again.
-async fn follow<K: Watched>(link: Arc<Link>, board: Arc<watch::Sender<Snapshot>>) {
-    let mut clients = link.client();
+async fn follow<K: Watched>(transport: Arc<ApiTransport>, board: Arc<watch::Sender<Snapshot>>) {
+    let mut clients = transport.client();
     loop {
         let client: Client = clients.borrow_and_update().clone();
         let mut events = watcher(Api::<K>::all(client), watcher::Config::default()).default_backoff().boxed();
@@ -175,8 +175,8 @@ async fn follow<K: Watched>(link: Arc<Link>, board: Arc<watch::Sender<Snapshot>>
                     Err(_) => return,
                 },
                 event = events.next() => match event {
-                    Some(Ok(event)) => take::<K>(&link, &board, &mut listed, event),
-                    Some(Err(error)) => note_watch_error::<K>(&link, &board, &error).await,
+                    Some(Ok(event)) => take::<K>(&transport, &board, &mut listed, event),
+                    Some(Err(error)) => note_watch_error::<K>(&transport, &board, &error).await,
                     None => break,
                 },
             }
@@ -188,7 +188,7 @@ async fn follow<K: Watched>(link: Arc<Link>, board: Arc<watch::Sender<Snapshot>>
 type Change<'a, K> = dyn FnMut(&mut BTreeMap<String, Arc<K>>) -> bool + 'a;
 
 fn take<K: Watched>(
-    link: &Link,
+    transport: &ApiTransport,
     board: &watch::Sender<Snapshot>,
     listed: &mut BTreeMap<String, Arc<K>>,
     event: watcher::Event<K>,
@@ -196,11 +196,11 @@ fn take<K: Watched>(
     let keep = |mut object: K| {
         object.meta_mut().managed_fields = None;
         object.settle();
-        object.dated().iter().filter_map(Condition::since).for_each(|at| link.time.note_event(at));
+        object.dated().iter().filter_map(Condition::since).for_each(|at| transport.time.note_event(at));
         (object.name().to_owned(), Arc::new(object))
     };
     let publish = |change: &mut Change<K>| {
-        let now = link.time.at(link.clock.now());
+        let now = transport.time.at(transport.clock.now());
         board.send_modify(|snapshot| {
             if change(Arc::make_mut(K::objects(snapshot))) {
                 snapshot.sort_nodes();
@@ -213,7 +213,7 @@ fn take<K: Watched>(
         watcher::Event::Init => listed.clear(),
         watcher::Event::InitApply(object) => listed.extend([keep(object)]),
         watcher::Event::InitDone => {
-            link.refusals.note_granted(&call_on::<K>("list", None, None));
+            transport.refusals.note_granted(&call_on::<K>("list", None, None));
             publish(&mut |objects| {
                 *objects = std::mem::take(listed);
                 true
@@ -227,7 +227,7 @@ fn take<K: Watched>(
     }
 }
 
-async fn note_watch_error<K: Watched>(link: &Link, board: &watch::Sender<Snapshot>, error: &watcher::Error) {
+async fn note_watch_error<K: Watched>(transport: &ApiTransport, board: &watch::Sender<Snapshot>, error: &watcher::Error) {
     let (code, error) = match error {
         watcher::Error::InitialListFailed(error)
         | watcher::Error::WatchStartFailed(error)
@@ -236,25 +236,25 @@ async fn note_watch_error<K: Watched>(link: &Link, board: &watch::Sender<Snapsho
         watcher::Error::NoResourceVersion => (None, "the server's list has no resourceVersion".to_owned()),
     };
     if code.is_none() {
-        link.refusals.note_away(link.clock.now());
+        transport.refusals.note_away(transport.clock.now());
     }
-    let client = link.client().borrow().clone();
-    if code == Some(403) && !link.refuses(&client, &call_on::<K>("list", None, None)).await {
-        return note_trouble::<K>(link, board, TroubleSort::Connection, NOT_READY.to_owned());
+    let client = transport.client().borrow().clone();
+    if code == Some(403) && !transport.refuses(&client, &call_on::<K>("list", None, None)).await {
+        return note_trouble::<K>(transport, board, WatchProblemKind::Connection, NOT_READY.to_owned());
     }
     match code {
         // The watch fell behind; kube lists again by itself.
         Some(410) => {}
         Some(401) => {
-            link.note_login(true);
-            note_trouble::<K>(link, board, TroubleSort::Login, LOGIN_ENDED.to_owned());
+            transport.note_login(true);
+            note_trouble::<K>(transport, board, WatchProblemKind::Login, LOGIN_ENDED.to_owned());
         }
         Some(403) => {
             let permissions = ["list", "watch"].map(|verb| call_on::<K>(verb, None, None).permission()).join(" and ");
             let error = format!("permission missing: {permissions}; ask for it, then retry");
-            note_trouble::<K>(link, board, TroubleSort::Permission, error);
+            note_trouble::<K>(transport, board, WatchProblemKind::Permission, error);
         }
-        Some(_) | None => note_trouble::<K>(link, board, TroubleSort::Connection, error),
+        Some(_) | None => note_trouble::<K>(transport, board, WatchProblemKind::Connection, error),
     }
 }
 
@@ -266,21 +266,21 @@ fn answered(error: &kube::Error) -> Option<u16> {
     LoginError::behind(error).map(|_| 401)
 }
 
-fn note_trouble<K: Watched>(link: &Link, board: &watch::Sender<Snapshot>, sort: TroubleSort, error: String) {
-    let since = link.clock.now();
+fn note_trouble<K: Watched>(transport: &ApiTransport, board: &watch::Sender<Snapshot>, sort: WatchProblemKind, error: String) {
+    let since = transport.clock.now();
     board.send_if_modified(|snapshot| {
         let state = K::state(snapshot);
         // The first error of an outage is kept: each attempt to come back has another wording for it.
         let news = state.trouble.as_ref().is_none_or(|trouble| trouble.sort != sort);
         if news {
-            state.trouble = Some(Trouble { since, error, sort });
+            state.trouble = Some(WatchProblem { since, error, sort });
         }
         news
     });
 }
 
 /// Looks after the watches: notices a server that fell silent, one that is back, and a login that was renewed.
-async fn guard(link: Arc<Link>, id: ClusterId, board: Arc<watch::Sender<Snapshot>>) {
+async fn guard(transport: Arc<ApiTransport>, id: ClusterId, board: Arc<watch::Sender<Snapshot>>) {
     let mut changes = board.subscribe();
     loop {
         let quiet = async {
@@ -291,13 +291,13 @@ async fn guard(link: Arc<Link>, id: ClusterId, board: Arc<watch::Sender<Snapshot
             }
         };
         if tokio::time::timeout(SAFETY_CHECK, quiet).await.is_err() {
-            check_lag(&link, &board).await;
+            check_lag(&transport, &board).await;
             continue;
         }
         let mut pause = RETURN_CHECK.0;
         while has_trouble(&board.borrow()) {
             tokio::time::sleep(pause).await;
-            bring_back(&link, &id, &board).await;
+            reconnect(&transport, &id, &board).await;
             pause = (pause * 2).min(RETURN_CHECK.1);
         }
     }
@@ -310,44 +310,44 @@ fn has_trouble(snapshot: &Snapshot) -> bool {
 
 /// Compares a read with what the watch brought: a watch that lost an event, or a server that went away without a word,
 /// is found here.
-async fn check_lag(link: &Link, board: &watch::Sender<Snapshot>) {
+async fn check_lag(transport: &ApiTransport, board: &watch::Sender<Snapshot>) {
     let seen = || board.borrow().version().and_then(|version| version.metadata.resource_version.clone());
     let before = seen();
-    match read_alone::<ClusterVersion>(link, None, None, "version").await {
+    match get_unfenced::<ClusterVersion>(transport, None, None, "version").await {
         Ok(Some(version)) if version.metadata.resource_version != before => {
             tokio::time::sleep(LAG_LIMIT).await;
             if seen() == before {
-                link.replace_client(None);
+                transport.replace_client(None);
             }
         }
         Ok(_) => {}
         Err(error) if error.is_unauthorized() => {
-            link.note_login(true);
-            note_trouble::<ClusterVersion>(link, board, TroubleSort::Login, LOGIN_ENDED.to_owned());
+            transport.note_login(true);
+            note_trouble::<ClusterVersion>(transport, board, WatchProblemKind::Login, LOGIN_ENDED.to_owned());
         }
-        Err(error) => note_trouble::<ClusterVersion>(link, board, TroubleSort::Connection, error.to_string()),
+        Err(error) => note_trouble::<ClusterVersion>(transport, board, WatchProblemKind::Connection, error.to_string()),
     }
 }
 
-async fn bring_back(link: &Link, id: &ClusterId, board: &watch::Sender<Snapshot>) {
-    if link.login_ended().is_some() {
-        crate::connect::identity::renew(link, id).await;
-        match link.login_ended() {
-            None => clear_trouble(board, link),
+async fn reconnect(transport: &ApiTransport, id: &ClusterId, board: &watch::Sender<Snapshot>) {
+    if transport.login_ended().is_some() {
+        crate::connect::identity::renew(transport, id).await;
+        match transport.login_ended() {
+            None => clear_trouble(board, transport),
             Some(ended) => note_renewal(board, ended.note),
         }
         return;
     }
-    match read_alone::<ClusterVersion>(link, None, None, "version").await {
+    match get_unfenced::<ClusterVersion>(transport, None, None, "version").await {
         Ok(_) => {
-            clear_trouble(board, link);
-            link.replace_client(None);
+            clear_trouble(board, transport);
+            transport.replace_client(None);
         }
         Err(error) if error.is_unauthorized() => {
-            link.note_login(true);
-            note_trouble::<ClusterVersion>(link, board, TroubleSort::Login, LOGIN_ENDED.to_owned());
+            transport.note_login(true);
+            note_trouble::<ClusterVersion>(transport, board, WatchProblemKind::Login, LOGIN_ENDED.to_owned());
         }
-        Err(error) => note_trouble::<ClusterVersion>(link, board, TroubleSort::Connection, error.to_string()),
+        Err(error) => note_trouble::<ClusterVersion>(transport, board, WatchProblemKind::Connection, error.to_string()),
     }
 }
 
@@ -356,13 +356,13 @@ fn note_renewal(board: &watch::Sender<Snapshot>, note: Option<String>) {
     let error = note.map_or_else(|| LOGIN_ENDED.to_owned(), |note| format!("{LOGIN_ENDED}; {note}"));
     board.send_if_modified(|snapshot| {
         let troubles = snapshot.watches.all_mut().into_iter().filter_map(|watch| watch.trouble.as_mut());
-        let stale = troubles.filter(|trouble| trouble.sort == TroubleSort::Login && trouble.error != error);
+        let stale = troubles.filter(|trouble| trouble.sort == WatchProblemKind::Login && trouble.error != error);
         stale.map(|trouble| trouble.error.clone_from(&error)).count() > 0
     });
 }
 
 /// The server answers again: what each watch knew is out of date until it has listed anew.
-fn clear_trouble(board: &watch::Sender<Snapshot>, link: &Link) {
-    tracing::debug!(at = %link.clock.now(), "the API server answers again");
+fn clear_trouble(board: &watch::Sender<Snapshot>, transport: &ApiTransport) {
+    tracing::debug!(at = %transport.clock.now(), "the API server answers again");
     board.send_modify(|snapshot| snapshot.watches.all_mut().into_iter().for_each(|watch| *watch = WatchState::default()));
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use windlass_cluster::Cluster;
-use windlass_cluster::lease::Taking;
+use windlass_cluster::lease::AcquireMode;
 use windlass_cluster::shell::quote;
 use windlass_engine::archive::ImportError;
 use windlass_engine::journal::{DiskJournal, Journal as _};
@@ -130,7 +130,7 @@ impl RunAdoption<'_> {
         let mut session = Session::open(self.runner, cluster, &self.access.settings.clock, only)?;
         // The lease comes first, so that no write of the old worker can still take effect.
         let reason = self.options.reason().unwrap_or_else(|| format!("adopted from mirror {from}"));
-        let mode = Taking::Over { reason, force: self.options.force };
+        let mode = AcquireMode::TakeOver { reason, force: self.options.force };
         let id = session.journal.id();
         let ownership = ownership::acquire(self.runner, &session.cluster, id, &mode, &runs).await?;
         // The replica may have grown since it was first read.

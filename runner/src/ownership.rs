@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use windlass_cluster::Cluster;
-use windlass_cluster::lease::{self, Claim, Held, Holder, LeaseError, Lost, Release, Taking};
+use windlass_cluster::lease::{self, AcquireMode, Claim, Holder, LeaseError, LeaseGuard, Lost, ReleaseOutcome};
 use windlass_engine::journal::JournalId;
 use windlass_engine::{Clock as _, RunId, SystemClock, WorkerHandle};
 
@@ -18,7 +18,7 @@ use crate::runner::Runner;
 
 /// A cluster that this process drives.
 pub(crate) struct Ownership {
-    held: Held,
+    held: LeaseGuard,
 }
 
 /// Whoever stops a worker does not wait longer for an API server that does not answer.
@@ -30,7 +30,7 @@ pub(crate) async fn acquire(
     runner: &Runner,
     cluster: &Arc<Cluster>,
     journal: JournalId,
-    taking: &Taking,
+    taking: &AcquireMode,
     adopting: &[RunId],
 ) -> Result<Ownership, Failure> {
     let holder = holder(runner.journal_dir()?, journal)?;
@@ -42,7 +42,7 @@ pub(crate) async fn acquire(
 /// Refuses early, before anything is asked of a person, if somebody else drives the cluster.
 pub(crate) async fn refuse_if_held(runner: &Runner, cluster: &Cluster, dir: &Path) -> Result<(), Failure> {
     let us = existing_holder(dir)?;
-    Ok(lease::look(cluster, us.as_ref(), &|text| runner.report(RunnerEvent::LeaseProgress(text))).await?)
+    Ok(lease::check_available(cluster, us.as_ref(), &|text| runner.report(RunnerEvent::LeaseProgress(text))).await?)
 }
 
 /// Who we are to a cluster, if the journal was ever written.
@@ -101,9 +101,9 @@ impl Ownership {
     /// Gives the cluster back; who lost it learns to whom.
     pub(crate) async fn release(self, runner: &Runner) -> Option<Lost> {
         match tokio::time::timeout(RELEASE_LIMIT, self.held.release()).await {
-            Ok(Ok(Release::GivenBack)) => {}
-            Ok(Ok(Release::Lost(lost))) => return Some(lost),
-            Ok(Ok(Release::RunsOut)) => runner.report(RunnerEvent::LeaseKept),
+            Ok(Ok(ReleaseOutcome::Released)) => {}
+            Ok(Ok(ReleaseOutcome::Lost(lost))) => return Some(lost),
+            Ok(Ok(ReleaseOutcome::LeftToExpire)) => runner.report(RunnerEvent::LeaseKept),
             Ok(Err(error)) => runner.report(RunnerEvent::LeaseNotReleased { cause: &error.to_string() }),
             Err(_) => runner.report(RunnerEvent::LeaseNotReleased { cause: "no answer" }),
         }

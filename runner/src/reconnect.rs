@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use windlass_activities::OUTAGE_BUDGET;
-use windlass_activities::network::reboot::{ArmReboot, Boot, ReadServers, look_at_hosts};
+use windlass_activities::network::reboot::{ArmReboot, Boot, ReadServers, describe_reachability};
 use windlass_cluster::Settings;
 use windlass_engine::view::{RunView, StepKind, StepView};
 use windlass_engine::{Activity as _, OpenRun, Timestamp};
@@ -69,7 +69,7 @@ impl Reconnect<'_> {
     }
 
     async fn report(&self, outage: &mut ApiDowntime, failure: &Failure) {
-        let hosts = look_at_hosts(&self.settings.external, &outage.boots).await;
+        let hosts = describe_reachability(&self.settings.external, &outage.boots).await;
         let state = Some((failure.message.clone(), hosts.clone()));
         if state != outage.reported {
             self.runner.report(RunnerEvent::ApiUnavailable {

@@ -2,7 +2,7 @@
 
 use windlass_activities::windows::FindWindow;
 use windlass_cluster::Cluster;
-use windlass_cluster::lease::Taking;
+use windlass_cluster::lease::AcquireMode;
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::JournalError;
 use windlass_engine::view::{RunView, StepKind};
@@ -111,7 +111,7 @@ impl Resumption<'_> {
             return Ok(Resumed::Suspended(runs));
         }
         let id = session.journal.id();
-        let ownership = reconnect.retry(|| Box::pin(ownership::acquire(runner, &cluster, id, &Taking::Free, &[]))).await?;
+        let ownership = reconnect.retry(|| Box::pin(ownership::acquire(runner, &cluster, id, &AcquireMode::IfFree, &[]))).await?;
         session.attach_replica(&self.options.replica, Some(ownership)).await?;
         session.exclude_runs_adopted_elsewhere();
         runnable.retain(|run| !session.excluded.contains(&run.run));

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use windlass_cluster::Cluster;
-use windlass_cluster::lease::Taking;
+use windlass_cluster::lease::AcquireMode;
 use windlass_engine::control::{Request, record_offline};
 use windlass_engine::journal::{DiskJournal, Journal as _};
 use windlass_engine::{Clock, RunId};
@@ -72,7 +72,7 @@ impl Session {
     /// Acquires the lease if it is free, then attaches the replica.
     pub(crate) async fn claim(&mut self, options: &ReplicaOptions) -> Result<(), Failure> {
         let id = self.journal.id();
-        let ownership = ownership::acquire(&self.resources.runner, &self.cluster, id, &Taking::Free, &[]).await?;
+        let ownership = ownership::acquire(&self.resources.runner, &self.cluster, id, &AcquireMode::IfFree, &[]).await?;
         self.attach_replica(options, Some(ownership)).await
     }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::sync::mpsc;
 use windlass_activities::condition::Verdict;
-use windlass_activities::{Wait, wait_for};
+use windlass_activities::{WaitOptions, wait_for};
 use windlass_cluster::views::Node;
 use windlass_cluster::{Cluster, Connection, Patch, Settings};
 use windlass_engine::control::{Action, Request};
@@ -41,7 +41,7 @@ impl Activity for AwaitCordon {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        let seen = wait_for(&cx, Wait::default(), |snapshot| {
+        let seen = wait_for(&cx, WaitOptions::default(), |snapshot| {
             let cordoned = snapshot.nodes.values().any(|node| node.spec.unschedulable);
             if cordoned == self.cordoned {
                 return Verdict::Met { evidence: format!("cordoned: {cordoned}") };

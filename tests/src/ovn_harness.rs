@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use windlass_activities::ovn::kick::KickServer;
 use windlass_activities::ovn::label::{LabelNode, NodeLabel};
-use windlass_activities::ovn::{Central, Database, OvnNamespace, Placement};
+use windlass_activities::ovn::{Central, Database, MemberPlacement, OvnNamespace};
 use windlass_cluster::{Cluster, NodeName, Settings};
 use windlass_engine::{Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, RunId, Timestamp};
 use windlass_sim::kube_ovn::real::RealRaft;
@@ -125,7 +125,7 @@ impl OvnHarness {
                 short,
                 voters,
                 namespace: OvnNamespace::default(),
-                placement: Placement::default(),
+                placement: MemberPlacement::default(),
             };
             self.attempt(step, &kick).await?;
             tokio::time::sleep(Duration::from_secs(30)).await;

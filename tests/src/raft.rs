@@ -215,11 +215,11 @@ impl Pods {
     }
 
     fn leader_of(&self, node: usize, status: &RaftStatus) -> Option<usize> {
-        use windlass_activities::ovn::Who;
+        use windlass_activities::ovn::ServerRef;
         match &status.leader {
-            Who::Oneself => Some(node),
-            Who::Unknown => None,
-            Who::Other(id) => self.node(&status.servers.iter().find(|server| server.id == *id)?.address),
+            ServerRef::Oneself => Some(node),
+            ServerRef::Unknown => None,
+            ServerRef::Other(id) => self.node(&status.servers.iter().find(|server| server.id == *id)?.address),
         }
     }
 

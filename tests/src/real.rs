@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
-use windlass_activities::ovn::{RaftStatus, Who};
+use windlass_activities::ovn::{RaftStatus, ServerRef};
 use windlass_engine::control::Action;
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{AttemptHook, OpenCommand};
@@ -231,7 +231,7 @@ impl RealOvnHarness {
     /// # Errors
     /// If it says nothing.
     pub async fn leads(&self, node: &str, database: OvnDb) -> Result<bool> {
-        Ok(self.status(node, database).await?.leader == Who::Oneself)
+        Ok(self.status(node, database).await?.leader == ServerRef::Oneself)
     }
 
     /// The ids of the leaving node's servers.

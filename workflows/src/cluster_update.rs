@@ -5,7 +5,7 @@ use windlass_activities::preflight::Preflight;
 use windlass_activities::update::graph::UNREAD;
 use windlass_activities::update::path::Hop;
 use windlass_activities::update::release::{Minor, Release};
-use windlass_activities::update::target::{CheckDisconnected, ResolveTarget, Target, Wanted};
+use windlass_activities::update::target::{CheckDisconnected, ResolveTarget, UpdateTarget, Wanted};
 use windlass_cluster::shell::quote;
 use windlass_cluster::{Channel, PoolName};
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
@@ -27,7 +27,7 @@ pub struct ClusterUpdate {
     pub pause_days: u32,
     /// What the plan resolved and a person saw; the run stops if it is no longer what the cluster offers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub planned: Option<Target>,
+    pub planned: Option<UpdateTarget>,
     /// What else was settled.
     #[serde(default, skip_serializing_if = "Terms::is_default")]
     pub terms: Terms,

@@ -1,6 +1,6 @@
 //! What a run does on the machine that drives it: the input of a run is also a program for that machine.
 
-use windlass_activities::network::reboot::RebootWay;
+use windlass_activities::network::reboot::RebootMethod;
 use windlass_activities::update::credentials::CredentialsSpec;
 use windlass_activities::update::health::HealthProbes;
 use windlass_cluster::PlainHttp;
@@ -84,9 +84,9 @@ impl LocalUse {
 
     fn reboots(&mut self, migration: &NetworkMigration) {
         match &migration.reboot_by {
-            RebootWay::Daemon => {}
-            RebootWay::Ssh { user } => self.ssh(user),
-            RebootWay::OpenStack { cloud } => self.cloud(cloud),
+            RebootMethod::Daemon => {}
+            RebootMethod::Ssh { user } => self.ssh(user),
+            RebootMethod::OpenStack { cloud } => self.cloud(cloud),
         }
     }
 

@@ -7,7 +7,7 @@ use windlass_activities::update::machine_health::{
     HealthCheckResumed, ListHealthChecks, PauseHealthCheck, ResumeHealthCheck, is_ours,
 };
 use windlass_activities::update::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck};
-use windlass_activities::update::pool::{ListPools, Pause, PausePool, PoolReturned, PoolState, ReturnPool};
+use windlass_activities::update::pool::{ListPools, PausePool, PoolPause, PoolReturned, PoolState, ReturnPool};
 use windlass_cluster::{HealthCheckName, NodeName, PoolName};
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
@@ -322,7 +322,7 @@ pub fn paused_pool(key: &str) -> Option<&str> {
 fn pool_text(pool: &PoolState) -> String {
     let PoolState { name, pause, .. } = pool;
     let found = match pause {
-        Some(Pause { by, since }) => format!(" (by {by} since {})", since.to_datetime().format("%Y-%m-%d %H:%M UTC")),
+        Some(PoolPause { by, since }) => format!(" (by {by} since {})", since.to_datetime().format("%Y-%m-%d %H:%M UTC")),
         None if pool.paused => " (since before this run)".to_owned(),
         None => String::new(),
     };

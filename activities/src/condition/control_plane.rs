@@ -6,7 +6,7 @@ use windlass_cluster::views::{ClusterOperator, ClusterVersion, Condition, Condit
 use windlass_cluster::{PoolName, Snapshot};
 use windlass_engine::Timestamp;
 
-use super::refusal::{Outlook, Refusal, refusal};
+use super::refusal::{RejectionOutlook, ReleaseRejection, refusal};
 use super::{Concern, Reason, Verdict, operator_troubles, pool_rolled_out};
 use crate::update::release::Release;
 
@@ -106,17 +106,17 @@ fn not_accepted(version: &ClusterVersion, release: &Release, snapshot: &Snapshot
         return Some(Verdict::not_yet(Reason::waiting(SUBJECT, format!("is being checked: {what}"))));
     };
     let lasted = refused.since().map(|since| snapshot.now.since(since)).unwrap_or_default();
-    let Refusal { outlook, cause } = refusal(refused);
+    let ReleaseRejection { outlook, cause } = refusal(refused);
     let (what, concern) = match outlook {
-        Outlook::Passes => (format!("is not accepted yet: {cause}"), Concern::Waiting),
-        Outlook::Retried => (format!("is not accepted yet, the cluster is retrying: {cause}"), Concern::Broken),
-        Outlook::Final if lasted < REFUSAL_LIMIT => (format!("is refused so far: {cause}"), Concern::Broken),
-        Outlook::Final => return Some(refused_for_good(refused, release)),
+        RejectionOutlook::Passes => (format!("is not accepted yet: {cause}"), Concern::Waiting),
+        RejectionOutlook::Retried => (format!("is not accepted yet, the cluster is retrying: {cause}"), Concern::Broken),
+        RejectionOutlook::Final if lasted < REFUSAL_LIMIT => (format!("is refused so far: {cause}"), Concern::Broken),
+        RejectionOutlook::Final => return Some(permanently_refused(refused, release)),
     };
     Some(Verdict::not_yet(Reason::waiting(SUBJECT, what).since(refused.since()).graded(concern)))
 }
 
-fn refused_for_good(refused: &Condition, release: &Release) -> Verdict {
+fn permanently_refused(refused: &Condition, release: &Release) -> Verdict {
     let (release, reason, cause) = (release.title(), &refused.reason, refusal(refused).cause);
     let message = format!("the cluster refuses the update to {release} ({reason}): {cause}; fix the cause, then retry");
     Verdict::Failed { code: "update-refused", message }
@@ -127,10 +127,10 @@ pub fn acceptance_limit(version: &ClusterVersion, release: &Release, now: Timest
     let accepted = version.condition("ReleaseAccepted").filter(|_| version.is_observed());
     if let Some(refused) = accepted.filter(|accepted| accepted.status == Status::False) {
         let limit = match refusal(refused).outlook {
-            Outlook::Passes => PREPARATION_LIMIT,
-            Outlook::Retried | Outlook::Final => RETRY_LIMIT,
+            RejectionOutlook::Passes => PREPARATION_LIMIT,
+            RejectionOutlook::Retried | RejectionOutlook::Final => RETRY_LIMIT,
         };
-        return (limit, refused_for_good(refused, release));
+        return (limit, permanently_refused(refused, release));
     }
     // While the cluster fetches a release once more, the reason of the attempt before is gone.
     let fetching = accepted.filter(|accepted| accepted.status == Status::Unknown).and_then(Condition::since);
@@ -196,7 +196,7 @@ mod tests {
         assert_eq!(control_plane_done(&snapshot, &release("4.17.9")).to_string(), expect);
     }
 
-    fn say(snapshot: &mut Snapshot, kind: &str, status: Status, reason: &str, message: &str) {
+    fn report_progress(snapshot: &mut Snapshot, kind: &str, status: Status, reason: &str, message: &str) {
         version(snapshot, |version| {
             version.status.conditions.retain(|condition| condition.kind != kind);
             let mut condition = condition(kind, status, message);
@@ -206,7 +206,7 @@ mod tests {
     }
 
     /// The old release is still the target: the request is there and nothing came of it yet.
-    fn not_taken_up(snapshot: &mut Snapshot) {
+    fn not_picked_up(snapshot: &mut Snapshot) {
         version(snapshot, |version| {
             version.status.desired.image = release("4.16.20").image;
             version.status.history.remove(0);
@@ -225,7 +225,7 @@ mod tests {
             "the update has not been observed by the cluster-version operator yet",
         );
         check(
-            |snapshot| say(snapshot, "Progressing", Status::True, "", "Working towards 4.17.9: 2 of 900 done"),
+            |snapshot| report_progress(snapshot, "Progressing", Status::True, "", "Working towards 4.17.9: 2 of 900 done"),
             "the update is still settling: Working towards 4.17.9: 2 of 900 done (since 2026-03-01 10:00:00Z)",
         );
         check(
@@ -241,11 +241,11 @@ mod tests {
             "node master-1 is not ready: kubelet is posting ready status (since 2026-03-01 10:00:00Z)",
         );
         check(
-            |snapshot| say(snapshot, "Failing", Status::True, "", "etcd is unhealthy"),
+            |snapshot| report_progress(snapshot, "Failing", Status::True, "", "etcd is unhealthy"),
             "!! the update is failing: etcd is unhealthy (since 2026-03-01 10:00:00Z)",
         );
         check(
-            |snapshot| say(snapshot, "ReleaseAccepted", Status::Unknown, "", "fetching"),
+            |snapshot| report_progress(snapshot, "ReleaseAccepted", Status::Unknown, "", "fetching"),
             "!! the update is no longer accepted: fetching (since 2026-03-01 10:00:00Z)",
         );
     }
@@ -304,7 +304,7 @@ mod tests {
                 version.status.history[0].state = HistoryState::Partial;
                 version.status.history[0].completion_time = None;
             });
-            say(snapshot, "Progressing", Status::True, "", "Working towards 4.17.9: 139 of 900 done");
+            report_progress(snapshot, "Progressing", Status::True, "", "Working towards 4.17.9: 139 of 900 done");
             operator(snapshot, "dns", |dns| {
                 dns.status.versions[0].version = "4.16.20".to_owned();
                 dns.status.conditions[1].status = Status::True;
@@ -319,7 +319,7 @@ mod tests {
         check(
             |snapshot| {
                 under_way(snapshot);
-                say(snapshot, "Failing", Status::Unknown, "SlowClusterOperator", "waiting on dns over 30 minutes");
+                report_progress(snapshot, "Failing", Status::Unknown, "SlowClusterOperator", "waiting on dns over 30 minutes");
             },
             "slow: the update waits for a slow operator: waiting on dns over 30 minutes (since 2026-03-01 10:00:00Z); \
              the update is under way: Working towards 4.17.9: 139 of 900 done (since 2026-03-01 11:00:00Z); \
@@ -331,8 +331,8 @@ mod tests {
     fn a_refusal_counts_after_a_minute_unless_it_may_pass() {
         let refused = |seconds_ago: i64, reason: &'static str, message: &'static str| {
             move |snapshot: &mut Snapshot| {
-                not_taken_up(snapshot);
-                say(snapshot, "ReleaseAccepted", Status::False, reason, message);
+                not_picked_up(snapshot);
+                report_progress(snapshot, "ReleaseAccepted", Status::False, reason, message);
                 let since = Timestamp::from_micros(snapshot.now.as_micros() - seconds_ago * 1_000_000);
                 version(snapshot, |version| {
                     let last = version.status.conditions.last_mut().unwrap();
@@ -356,7 +356,7 @@ mod tests {
             "the update is not accepted yet: the cluster is taking an etcd backup first: backup is running \
              (since 2026-03-01 11:50:00Z)",
         );
-        check(not_taken_up, "the update is being checked: ");
+        check(not_picked_up, "the update is being checked: ");
     }
 
     #[test]
@@ -379,7 +379,7 @@ mod tests {
         );
         check(
             |snapshot| {
-                not_taken_up(snapshot);
+                not_picked_up(snapshot);
                 version(snapshot, |version| version.spec.desired_update = None);
             },
             &format!(

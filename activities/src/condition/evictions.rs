@@ -20,7 +20,7 @@ const SLOW_DRAIN: Duration = Duration::from_secs(10 * 60);
 const STUCK: Duration = Duration::from_secs(5 * 60);
 
 /// How many pods one line names.
-const NAMED: usize = 3;
+const MAX_LISTED: usize = 3;
 
 /// What was found on a node.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -28,14 +28,14 @@ pub struct Evictions {
     /// What blocks the drain, one cause each.
     pub reasons: Vec<Reason>,
     /// The budgets and pods, if nothing else blocks the drain.
-    pub held: Option<HeldPods>,
+    pub held: Option<BlockedEvictions>,
     /// When a pod that is ending now would be ending for too long.
     pub look_again_at: Option<Timestamp>,
 }
 
 /// Pods that the same budgets protect; two budgets on one pod make every eviction of it fail.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct HeldPods {
+pub struct BlockedEvictions {
     /// The budgets, as `namespace/name`.
     pub budgets: Vec<String>,
     /// The pods, as `namespace/name`.
@@ -46,7 +46,7 @@ pub struct HeldPods {
     remedy: String,
 }
 
-impl fmt::Display for HeldPods {
+impl fmt::Display for BlockedEvictions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let pods = named("pod", &self.pods);
         match self.budgets.as_slice() {
@@ -56,7 +56,7 @@ impl fmt::Display for HeldPods {
     }
 }
 
-impl HeldPods {
+impl BlockedEvictions {
     /// The reason of a drain that these pods block.
     fn reason(&self, subject: String, verb: &str) -> Reason {
         let namespace = self.budgets.first().and_then(|budget| budget.split_once('/')).map_or("", |(namespace, _)| namespace);
@@ -67,12 +67,12 @@ impl HeldPods {
 }
 
 /// Several nodes that do not drain because of the same budgets.
-pub fn held_together(drains: &[(&NodeName, &HeldPods, Timestamp)]) -> Option<Reason> {
+pub fn held_together(drains: &[(&NodeName, &BlockedEvictions, Timestamp)]) -> Option<Reason> {
     let (first, held, _) = drains.first()?;
     let since = drains.iter().map(|(_, _, since)| *since).min()?;
     let nodes: Vec<String> = drains.iter().map(|(node, _, _)| node.to_string()).collect();
     let pods = drains.iter().flat_map(|(_, held, _)| held.pods.iter().cloned()).collect();
-    let all = HeldPods { pods, ..(*held).clone() };
+    let all = BlockedEvictions { pods, ..(*held).clone() };
     let concern = Concern::BlockedDrain((*first).clone());
     Some(all.reason(named("node", &nodes), "do").since(Some(since)).graded(concern))
 }
@@ -109,8 +109,8 @@ pub fn namespaces_left<'a>(node: &NodeName, pods: &'a [Pod]) -> Vec<&'a str> {
 }
 
 /// Budgets that protect some of the pods; two on one pod make every eviction of it fail.
-fn held(left: &[&Pod], budgets: &[Budget]) -> Vec<HeldPods> {
-    let mut held: BTreeMap<Vec<String>, HeldPods> = BTreeMap::new();
+fn held(left: &[&Pod], budgets: &[Budget]) -> Vec<BlockedEvictions> {
+    let mut held: BTreeMap<Vec<String>, BlockedEvictions> = BTreeMap::new();
     for pod in left {
         let on_it = budgets.iter().filter(|budget| budget.namespace_name() == pod.namespace_name());
         let on_it: Vec<&Budget> = on_it.filter(|budget| budget.covers(pod.metadata.labels.as_ref())).collect();
@@ -118,7 +118,7 @@ fn held(left: &[&Pod], budgets: &[Budget]) -> Vec<HeldPods> {
             let budgets: Vec<String> = on_it.iter().map(|budget| full_name(*budget)).collect();
             let new = || {
                 let (state, remedy) = described(&on_it);
-                HeldPods { budgets: budgets.clone(), pods: Vec::new(), state, remedy }
+                BlockedEvictions { budgets: budgets.clone(), pods: Vec::new(), state, remedy }
             };
             held.entry(budgets.clone()).or_insert_with(new).pods.push(full_name(*pod));
         }
@@ -138,7 +138,7 @@ fn described(budgets: &[&Budget]) -> (String, String) {
     let status = &budget.status;
     let state = format!("{} healthy, {} required", status.current_healthy, status.desired_healthy);
     let relax = format!("relax the PDB (oc -n {} edit pdb {})", quote(budget.namespace_name()), quote(budget.name()));
-    let remedy = if budget.blocks_for_ever() {
+    let remedy = if budget.blocks_indefinitely() {
         format!("{relax}, or add a replica that can run on another node: as it is, the PDB never allows an eviction")
     } else {
         format!("get the PDB's other pods healthy, or {relax}")
@@ -178,7 +178,7 @@ fn deadline(pod: &Pod) -> Option<Timestamp> {
 
 /// `pod a`, `pods a, b, c and 2 more`.
 fn named(kind: &str, names: &[String]) -> String {
-    let first = list::and_more(names, NAMED);
+    let first = list::and_more(names, MAX_LISTED);
     let plural = if names.len() == 1 { "" } else { "s" };
     format!("{kind}{plural} {first}")
 }

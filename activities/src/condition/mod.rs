@@ -16,12 +16,12 @@ mod updates;
 mod verdict;
 
 pub use control_plane::{acceptance_limit, control_plane_done};
-pub use diagnostics::{Asides, merged};
-pub use evictions::{Evictions, HeldPods, evictions, held_together, namespaces_left};
+pub use diagnostics::{Diagnostics, merged};
+pub use evictions::{BlockedEvictions, Evictions, evictions, held_together, namespaces_left};
 pub(crate) use nodes::{configuring, not_ready};
 pub use nodes::{drains_blocked, nodes_healthy};
 pub use operators::{operator_troubles, operators_healthy};
 pub use pools::{pool_paused, pool_rolled_out, pool_troubles};
-pub use report::{Finding, HELD_UP, NodeRollout, Phase, PoolRollout, Severity, WaitReport, rollouts};
+pub use report::{Finding, HELD_UP, NodePhase, NodeRollout, PoolRollout, Severity, WaitReport, rollouts};
 pub use updates::{offers_minor, updates_retrieved};
-pub use verdict::{Concern, Reason, Verdict, told};
+pub use verdict::{Concern, Reason, Verdict, summarize_reasons};

@@ -25,7 +25,7 @@ pub fn pool_rolled_out(snapshot: &Snapshot, name: &PoolName, was: Option<&Render
             message: format!("pool {name} is paused and will not update; find out who paused it, unpause it, then retry"),
         };
     }
-    if let Some(reason) = not_begun(pool, was) {
+    if let Some(reason) = not_started(pool, was) {
         return Verdict::not_yet(reason);
     }
     let mut reasons = pool_troubles(pool);
@@ -62,7 +62,7 @@ pub fn pool_troubles(pool: &MachineConfigPool) -> Vec<Reason> {
     reason.into_iter().collect()
 }
 
-fn not_begun(pool: &MachineConfigPool, was: Option<&RenderedConfig>) -> Option<Reason> {
+fn not_started(pool: &MachineConfigPool, was: Option<&RenderedConfig>) -> Option<Reason> {
     let subject = subject(pool);
     if !pool.is_observed() {
         return Some(Reason::waiting(subject, "has not been observed by the machine-config operator since its last change"));

@@ -7,16 +7,16 @@ use windlass_cluster::views::Condition;
 
 /// Why a release is not accepted.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Refusal {
+pub struct ReleaseRejection {
     /// Whether it stays so.
-    pub outlook: Outlook,
+    pub outlook: RejectionOutlook,
     /// What stands in the way.
     pub cause: String,
 }
 
 /// Whether a refusal passes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Outlook {
+pub enum RejectionOutlook {
     /// The cluster is at work on it.
     Passes,
     /// Another attempt of the cluster may succeed.
@@ -26,15 +26,15 @@ pub enum Outlook {
 }
 
 /// Reads the condition `ReleaseAccepted` of a release that was not accepted.
-pub fn refusal(accepted: &Condition) -> Refusal {
-    let whole = |outlook| Refusal { outlook, cause: accepted.explanation().to_owned() };
+pub fn refusal(accepted: &Condition) -> ReleaseRejection {
+    let whole = |outlook| ReleaseRejection { outlook, cause: accepted.explanation().to_owned() };
     match accepted.reason.as_str() {
-        "PreconditionChecks" => worst(&preconditions(&accepted.message)).unwrap_or_else(|| whole(Outlook::Retried)),
+        "PreconditionChecks" => worst(&preconditions(&accepted.message)).unwrap_or_else(|| whole(RejectionOutlook::Retried)),
         // The release itself is broken, or is not the one whose version was asked for.
-        "LoadPayload" | "VerifyPayloadVersion" => whole(Outlook::Final),
-        "RetrievePayload" if is_unsigned(&accepted.message) => whole(Outlook::Final),
+        "LoadPayload" | "VerifyPayloadVersion" => whole(RejectionOutlook::Final),
+        "RetrievePayload" if is_unsigned(&accepted.message) => whole(RejectionOutlook::Final),
         // A registry or a signature store that does not answer, and whatever later releases add.
-        _ => whole(Outlook::Retried),
+        _ => whole(RejectionOutlook::Retried),
     }
 }
 
@@ -44,41 +44,43 @@ fn is_unsigned(message: &str) -> bool {
 }
 
 /// A precondition that is not met.
-struct Unmet<'a> {
+struct UnmetPrecondition<'a> {
     name: &'a str,
     reason: &'a str,
     message: &'a str,
 }
 
 /// Takes apart `Precondition "NAME" failed because of "REASON": MESSAGE`, of which there may be several.
-fn preconditions(message: &str) -> Vec<Unmet<'_>> {
+fn preconditions(message: &str) -> Vec<UnmetPrecondition<'_>> {
     let parts = message.split("Precondition \"").skip(1);
     let unmet = parts.filter_map(|part| {
         let (name, rest) = part.split_once("\" failed because of \"")?;
         let (reason, message) = rest.split_once("\": ")?;
-        Some(Unmet { name, reason, message: message.trim_end_matches(['\n', '*', ' ']) })
+        Some(UnmetPrecondition { name, reason, message: message.trim_end_matches(['\n', '*', ' ']) })
     });
     unmet.collect()
 }
 
-fn worst(unmet: &[Unmet<'_>]) -> Option<Refusal> {
+fn worst(unmet: &[UnmetPrecondition<'_>]) -> Option<ReleaseRejection> {
     unmet.iter().filter_map(judged).max_by_key(|refusal| refusal.outlook)
 }
 
 /// What one precondition means; none for those that only warn and are listed with the others all the same.
-fn judged(unmet: &Unmet<'_>) -> Option<Refusal> {
-    let Unmet { name, reason, message } = unmet;
+fn judged(unmet: &UnmetPrecondition<'_>) -> Option<ReleaseRejection> {
+    let UnmetPrecondition { name, reason, message } = unmet;
     let plain = format!("{reason}: {message}");
     let (outlook, cause) = match (*name, *reason) {
         ("ClusterVersionRecommendedUpdate", _) => return None,
-        ("EtcdRecentBackup", "UpgradeBackupFailed") => (Outlook::Retried, format!("the etcd backup failed: {message}")),
-        ("EtcdRecentBackup", _) => (Outlook::Passes, format!("the cluster is taking an etcd backup first: {message}")),
-        ("ClusterVersionUpgradeable", "UpdateInProgress") => (Outlook::Passes, plain),
-        (_, "UnknownError") => (Outlook::Retried, plain),
-        ("ClusterVersionUpgradeable" | "ClusterVersionRollback" | "ClusterVersionGiantHop", _) => (Outlook::Final, plain),
-        _ => (Outlook::Retried, plain),
+        ("EtcdRecentBackup", "UpgradeBackupFailed") => (RejectionOutlook::Retried, format!("the etcd backup failed: {message}")),
+        ("EtcdRecentBackup", _) => (RejectionOutlook::Passes, format!("the cluster is taking an etcd backup first: {message}")),
+        ("ClusterVersionUpgradeable", "UpdateInProgress") => (RejectionOutlook::Passes, plain),
+        (_, "UnknownError") => (RejectionOutlook::Retried, plain),
+        ("ClusterVersionUpgradeable" | "ClusterVersionRollback" | "ClusterVersionGiantHop", _) => {
+            (RejectionOutlook::Final, plain)
+        }
+        _ => (RejectionOutlook::Retried, plain),
     };
-    Some(Refusal { outlook, cause })
+    Some(ReleaseRejection { outlook, cause })
 }
 
 #[cfg(test)]
@@ -88,9 +90,9 @@ mod tests {
     /// upstream: precondition-etcd-backup
     #[test]
     fn the_reason_tells_whether_a_refusal_passes() {
-        let check = |reason: &str, message: &str, outlook: Outlook, cause: &str| {
+        let check = |reason: &str, message: &str, outlook: RejectionOutlook, cause: &str| {
             let accepted = Condition { reason: reason.to_owned(), message: message.to_owned(), ..Condition::default() };
-            assert_eq!(refusal(&accepted), Refusal { outlook, cause: cause.to_owned() });
+            assert_eq!(refusal(&accepted), ReleaseRejection { outlook, cause: cause.to_owned() });
         };
         let unmet = |name: &str, reason: &str, message: &str| {
             format!("Precondition \"{name}\" failed because of \"{reason}\": {message}")
@@ -102,26 +104,26 @@ mod tests {
             unmet("ClusterVersionRecommendedUpdate", "SlowBoot", "Update from 4.12.40 to 4.13.9 is not recommended:\n\nslow");
         let objection = unmet("ClusterVersionUpgradeable", "AdminAckRequired", "read https://example.com first");
         let running = "the cluster is taking an etcd backup first: RecentBackup: Backup pod phase: \"Running\"";
-        check("PreconditionChecks", &one(&backup), Outlook::Passes, running);
+        check("PreconditionChecks", &one(&backup), RejectionOutlook::Passes, running);
         let several = |all: &[&str]| one(&format!("Multiple precondition checks failed:\n* {}", all.join("\n* ")));
-        check("PreconditionChecks", &several(&[&backup, &risky]), Outlook::Passes, running);
+        check("PreconditionChecks", &several(&[&backup, &risky]), RejectionOutlook::Passes, running);
         let acknowledge = "AdminAckRequired: read https://example.com first";
-        check("PreconditionChecks", &several(&[&objection, &backup]), Outlook::Final, acknowledge);
+        check("PreconditionChecks", &several(&[&objection, &backup]), RejectionOutlook::Final, acknowledge);
         let failed = unmet("EtcdRecentBackup", "UpgradeBackupFailed", "RecentBackup: pod failed");
-        check("PreconditionChecks", &one(&failed), Outlook::Retried, "the etcd backup failed: RecentBackup: pod failed");
+        check("PreconditionChecks", &one(&failed), RejectionOutlook::Retried, "the etcd backup failed: RecentBackup: pod failed");
         let in_progress = unmet("ClusterVersionUpgradeable", "UpdateInProgress", "see Progressing");
-        check("PreconditionChecks", &one(&in_progress), Outlook::Passes, "UpdateInProgress: see Progressing");
-        check("PreconditionChecks", "something new", Outlook::Retried, "something new");
+        check("PreconditionChecks", &one(&in_progress), RejectionOutlook::Passes, "UpdateInProgress: see Progressing");
+        check("PreconditionChecks", "something new", RejectionOutlook::Retried, "something new");
         let away = "Retrieving payload failed version=\"4.13.9\" image=\"r@sha256:1\" failure=Unable to download and prepare the update: \
                     context deadline exceeded";
-        check("RetrievePayload", away, Outlook::Retried, away);
+        check("RetrievePayload", away, RejectionOutlook::Retried, away);
         let unsigned = "Retrieving payload failed version=\"4.13.9\" image=\"r@sha256:1\" failure=The update cannot be verified: unable to \
                         verify sha256:1 against keyrings: verifier-public-key-redhat";
-        check("RetrievePayload", unsigned, Outlook::Final, unsigned);
+        check("RetrievePayload", unsigned, RejectionOutlook::Final, unsigned);
         check(
             "VerifyPayloadVersion",
             "release image version 4.13.8 does not match",
-            Outlook::Final,
+            RejectionOutlook::Final,
             "release image version 4.13.8 does not match",
         );
     }

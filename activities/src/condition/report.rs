@@ -80,7 +80,7 @@ pub struct NodeRollout {
     /// The node.
     pub name: String,
     /// What happens to it.
-    pub phase: Phase,
+    pub phase: NodePhase,
     /// Since when, if that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
@@ -92,7 +92,7 @@ pub struct NodeRollout {
 /// What happens to a node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Phase {
+pub enum NodePhase {
     /// Its pods are being evicted.
     Draining,
     /// The new configuration is being written.
@@ -170,8 +170,8 @@ fn rollout(snapshot: &Snapshot, pool: &MachineConfigPool, reasons: &[Reason]) ->
         let (name, (phase, _)) = (node.name(), phase_of(snapshot, node, target));
         let is_fine = !troubled.contains(&name);
         total += 1;
-        updated += usize::from(is_fine && phase == Phase::Updated);
-        waiting += usize::from(is_fine && phase == Phase::Waiting);
+        updated += usize::from(is_fine && phase == NodePhase::Updated);
+        waiting += usize::from(is_fine && phase == NodePhase::Waiting);
         // By length first, so that worker-10 comes after worker-9.
         let rank = (is_fine, phase, name.len(), name);
         if first.get(NODES - 1).is_none_or(|(last, _)| rank < *last) {
@@ -183,18 +183,20 @@ fn rollout(snapshot: &Snapshot, pool: &MachineConfigPool, reasons: &[Reason]) ->
     PoolRollout { pool: pool.name().to_owned(), total, updated, waiting, nodes }
 }
 
-fn phase_of(snapshot: &Snapshot, node: &Node, target: &str) -> (Phase, Option<Timestamp>) {
+fn phase_of(snapshot: &Snapshot, node: &Node, target: &str) -> (NodePhase, Option<Timestamp>) {
     if node.is_at_rest() {
-        return (if node.current_config() == target { Phase::Updated } else { Phase::Waiting }, None);
+        return (if node.current_config() == target { NodePhase::Updated } else { NodePhase::Waiting }, None);
     }
     let name = node.name();
     match (node.config_state(), not_ready(node)) {
-        _ if node.is_draining() => (Phase::Draining, snapshot.draining_since.get(name).copied().or_else(|| node.cordoned_at())),
-        (_, Some(away)) => (Phase::Rebooting, away.since),
-        ("Rebooting", None) => (Phase::Rebooting, None),
-        ("Done", None) if node.desired_config() != target => (Phase::Waiting, None),
-        ("Done", None) if node.current_config() == target => (Phase::Updated, None),
-        (_, None) => (Phase::Updating, None),
+        _ if node.is_draining() => {
+            (NodePhase::Draining, snapshot.draining_since.get(name).copied().or_else(|| node.cordoned_at()))
+        }
+        (_, Some(away)) => (NodePhase::Rebooting, away.since),
+        ("Rebooting", None) => (NodePhase::Rebooting, None),
+        ("Done", None) if node.desired_config() != target => (NodePhase::Waiting, None),
+        ("Done", None) if node.current_config() == target => (NodePhase::Updated, None),
+        (_, None) => (NodePhase::Updating, None),
     }
 }
 

@@ -120,11 +120,11 @@ impl fmt::Display for Reason {
 }
 
 /// How many reasons are named before the rest is counted.
-const NAMED: usize = 4;
+const MAX_LISTED: usize = 4;
 
 /// The first reasons, each in words, and how many are left out.
-pub fn told(reasons: &[Reason]) -> Vec<String> {
-    list::entries(reasons, NAMED)
+pub fn summarize_reasons(reasons: &[Reason]) -> Vec<String> {
+    list::entries(reasons, MAX_LISTED)
 }
 
 impl Verdict {
@@ -158,7 +158,7 @@ impl fmt::Display for Verdict {
         match self {
             Self::Met { evidence } => f.write_str(evidence),
             Self::Failed { message, .. } => f.write_str(message),
-            Self::NotYet { reasons } => f.write_str(&told(reasons).join("; ")),
+            Self::NotYet { reasons } => f.write_str(&summarize_reasons(reasons).join("; ")),
         }
     }
 }

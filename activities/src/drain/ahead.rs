@@ -7,7 +7,7 @@ use windlass_cluster::views::{Budget, MachineConfigPool, Node, Pod, View as _};
 use windlass_cluster::{Cluster, PoolName, Query, membership};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::{Allowance, Budgets};
+use super::{Allowance, BudgetIndex};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{LIST_POOLS, Permission, on};
 
@@ -26,7 +26,7 @@ pub struct DrainsChecked {
 }
 
 /// More of them are counted.
-const NAMED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 impl Activity for CheckDrains {
     const NAME: ActivityName = ActivityName::new("check-drains");
@@ -69,7 +69,7 @@ impl ClusterActivity for CheckDrains {
 
 /// The PDBs that never allow an eviction from these nodes, each with one of its pods.
 fn blocked(nodes: &[&str], pods: &[Pod], budgets: &[Budget]) -> Vec<String> {
-    let all = Budgets::new(budgets, pods);
+    let all = BudgetIndex::new(budgets, pods);
     let mut found: BTreeMap<String, String> = BTreeMap::new();
     for pod in pods {
         let Some(node) = pod.spec.node_name.as_deref().filter(|node| nodes.contains(node) && pod.must_be_evicted()) else {
@@ -89,9 +89,9 @@ fn blocked(nodes: &[&str], pods: &[Pod], budgets: &[Budget]) -> Vec<String> {
         };
         found.entry(names).or_insert_with(|| format!("node {node}: {why} (pod {}/{})", pod.namespace_name(), pod.name()));
     }
-    let more = found.len().saturating_sub(NAMED);
+    let more = found.len().saturating_sub(MAX_LISTED);
     let more = (more > 0).then(|| format!("and {more} more: `windlass preflight` lists them"));
-    found.into_values().take(NAMED).chain(more).collect()
+    found.into_values().take(MAX_LISTED).chain(more).collect()
 }
 
 #[cfg(test)]

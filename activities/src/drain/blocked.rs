@@ -16,14 +16,14 @@ pub struct BlockedDrain {
     /// Pods that a drain has to evict and that are still there.
     pub left: usize,
     /// Budgets that hold some of them, each with those pods.
-    pub held: Vec<HeldPods>,
+    pub held: Vec<BlockedPods>,
     /// Pods that are being deleted and do not end.
     pub terminating: Vec<String>,
 }
 
 /// Pods on a node that one or more budgets hold.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct HeldPods {
+pub struct BlockedPods {
     /// The budgets, as `namespace/name`; two on one pod make every eviction fail.
     pub budgets: Vec<String>,
     /// The pods, as `namespace/name`.
@@ -31,7 +31,7 @@ pub struct HeldPods {
 }
 
 /// How many pods one line names.
-const NAMED: usize = 3;
+const MAX_LISTED: usize = 3;
 
 impl fmt::Display for BlockedDrain {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -52,7 +52,7 @@ impl fmt::Display for BlockedDrain {
 }
 
 fn named(pods: &[String]) -> String {
-    list::and_more(pods, NAMED)
+    list::and_more(pods, MAX_LISTED)
 }
 
 /// Looks at the pods of one node and the budgets of their namespaces.
@@ -82,7 +82,7 @@ pub fn blocked(node: &NodeName, pods: &[Pod], budgets: &[Budget]) -> BlockedDrai
     BlockedDrain {
         node: node.clone(),
         left: left.len(),
-        held: held.into_iter().map(|(budgets, pods)| HeldPods { budgets, pods }).collect(),
+        held: held.into_iter().map(|(budgets, pods)| BlockedPods { budgets, pods }).collect(),
         terminating: terminating.map(|pod| full_name(*pod)).collect(),
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use windlass_cluster::views::{Budget, Pod, View};
 
 /// The budgets of a cluster, with the pods that tell whether a drain meets them.
-pub(crate) struct Budgets<'a> {
+pub(crate) struct BudgetIndex<'a> {
     budgets: BTreeMap<&'a str, Vec<&'a Budget>>,
     pods: BTreeMap<&'a str, Vec<&'a Pod>>,
 }
@@ -28,7 +28,7 @@ const DATABASE: &str = "cnpg.io/cluster";
 /// What the instance is at the moment, `primary` or `replica`; the second name is that of earlier versions.
 const ROLES: [&str; 2] = ["cnpg.io/instanceRole", "role"];
 
-impl<'a> Budgets<'a> {
+impl<'a> BudgetIndex<'a> {
     pub(crate) fn new(budgets: &'a [Budget], pods: &'a [Pod]) -> Self {
         let mut all = Self { budgets: BTreeMap::new(), pods: BTreeMap::new() };
         for budget in budgets {
@@ -55,7 +55,7 @@ impl<'a> Budgets<'a> {
         }
         match budget.sync_failure() {
             Some(why) => Allowance::Failed(why),
-            None if budget.blocks_for_ever() => Allowance::Never,
+            None if budget.blocks_indefinitely() => Allowance::Never,
             None if budget.blocks_now() => Allowance::NotNow,
             None => Allowance::Allowed,
         }
@@ -109,7 +109,7 @@ mod tests {
 
     fn check(patch: &Value, pods: &[Pod], expect: Allowance<'_>) {
         let budgets = [budget(patch)];
-        assert_eq!(Budgets::new(&budgets, pods).judge(&budgets[0]), expect);
+        assert_eq!(BudgetIndex::new(&budgets, pods).judge(&budgets[0]), expect);
     }
 
     /// upstream: pdb-sync-failed

@@ -3,12 +3,12 @@
 mod ahead;
 mod blocked;
 mod budgets;
-mod place;
+mod capacity;
 mod predict;
 
 pub use ahead::{CheckDrains, DrainsChecked};
-pub use blocked::{BlockedDrain, HeldPods, blocked, explain_blocked_drain};
-pub(crate) use budgets::{Allowance, Budgets};
-pub(crate) use place::{Lack, Places};
+pub use blocked::{BlockedDrain, BlockedPods, blocked, explain_blocked_drain};
+pub(crate) use budgets::{Allowance, BudgetIndex};
+pub(crate) use capacity::{ClusterCapacity, SchedulingFailure};
 pub(crate) use predict::homeless;
 pub use predict::{BlockCause, Blocker, PredictedDrain, predict};

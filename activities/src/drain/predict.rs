@@ -9,9 +9,9 @@ use windlass_cluster::NodeName;
 use windlass_cluster::views::{MachineConfigPool, Node, Pod, View as _};
 use windlass_engine::Timestamp;
 
-use super::budgets::{Allowance, Budgets, is_of_machine};
-use super::place::{Lack, Places};
-use crate::preflight::Facts;
+use super::budgets::{Allowance, BudgetIndex, is_of_machine};
+use super::capacity::{ClusterCapacity, SchedulingFailure};
+use crate::preflight::facts::Facts;
 
 /// How a node will drain.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -113,15 +113,15 @@ pub fn predict(facts: &Facts) -> Vec<PredictedDrain> {
     if !facts.are_drained() {
         return Vec::new();
     }
-    let look = Look::at(facts);
+    let look = DrainPredictor::at(facts);
     let mut nodes: Vec<&Node> = facts.nodes.iter().collect();
     nodes.sort_by(|a, b| a.name().cmp(b.name()));
     nodes.into_iter().map(|node| look.drain(node)).collect()
 }
 
 /// The pods of the largest nodes that a pool may have down at once, which find no place on the others.
-pub(crate) fn homeless<'a>(facts: &'a Facts, pool: &MachineConfigPool) -> Vec<(&'a Pod, Lack)> {
-    let look = Look::at(facts);
+pub(crate) fn homeless<'a>(facts: &'a Facts, pool: &MachineConfigPool) -> Vec<(&'a Pod, SchedulingFailure)> {
+    let look = DrainPredictor::at(facts);
     let members = facts.members(pool);
     let mut by_load: Vec<(i128, &str)> = members.iter().map(|node| (load(look.on(node)), node.name())).collect();
     by_load.sort_by(|a, b| b.cmp(a));
@@ -135,17 +135,17 @@ fn load(pods: &[&Pod]) -> i128 {
 }
 
 /// The facts, arranged for one question a node.
-struct Look<'a> {
+struct DrainPredictor<'a> {
     now: Timestamp,
     /// The pods that a drain must evict.
     by_node: BTreeMap<&'a str, Vec<&'a Pod>>,
-    budgets: Budgets<'a>,
+    budgets: BudgetIndex<'a>,
     /// Virtual machines that can't be moved, by namespace and name.
     fixed: BTreeSet<(&'a str, &'a str)>,
-    places: Places<'a>,
+    places: ClusterCapacity<'a>,
 }
 
-impl<'a> Look<'a> {
+impl<'a> DrainPredictor<'a> {
     fn at(facts: &'a Facts) -> Self {
         let mut by_node: BTreeMap<&str, Vec<&Pod>> = BTreeMap::new();
         for pod in facts.pods.iter().filter(|pod| pod.must_be_evicted()) {
@@ -153,7 +153,7 @@ impl<'a> Look<'a> {
                 by_node.entry(node).or_default().push(pod);
             }
         }
-        let budgets = Budgets::new(&facts.budgets, &facts.pods);
+        let budgets = BudgetIndex::new(&facts.budgets, &facts.pods);
         let fixed = facts
             .virtual_machines
             .all()
@@ -161,7 +161,7 @@ impl<'a> Look<'a> {
             .filter(|vm| vm.blocks_drain())
             .map(|vm| (vm.namespace_name(), vm.name()))
             .collect();
-        let places = Places::new(&facts.nodes, &facts.pods, facts.volumes.all());
+        let places = ClusterCapacity::new(&facts.nodes, &facts.pods, facts.volumes.all());
         Self { now: facts.now, by_node, budgets, fixed, places }
     }
 
@@ -211,7 +211,7 @@ impl<'a> Look<'a> {
     }
 
     /// Pods without a place elsewhere; a budget that allows fewer of them never lets the last one go.
-    fn without_place(&self, lacking: &[(&Pod, Lack)]) -> Vec<Blocker> {
+    fn without_place(&self, lacking: &[(&Pod, SchedulingFailure)]) -> Vec<Blocker> {
         let mut under: BTreeMap<(&str, &str), i32> = BTreeMap::new();
         let one_budget = |pod: &Pod| match self.budgets.on(pod).as_slice() {
             [one] if !one.blocks_now() => Some(*one),
@@ -220,11 +220,11 @@ impl<'a> Look<'a> {
         for budget in lacking.iter().filter_map(|(pod, _)| one_budget(pod)) {
             *under.entry((budget.namespace_name(), budget.name())).or_default() += 1;
         }
-        let describe = |(pod, lack): &(&Pod, Lack)| {
+        let describe = |(pod, lack): &(&Pod, SchedulingFailure)| {
             let cause = match lack {
-                Lack::Volume => BlockCause::LocalVolume,
-                Lack::Node => BlockCause::Pinned,
-                Lack::Room => BlockCause::NoRoom,
+                SchedulingFailure::Volume => BlockCause::LocalVolume,
+                SchedulingFailure::Node => BlockCause::Pinned,
+                SchedulingFailure::Room => BlockCause::NoRoom,
             };
             let holding = one_budget(pod).filter(|budget| {
                 under

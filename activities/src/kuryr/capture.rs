@@ -13,7 +13,9 @@ use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::exposed::exposed;
-use super::inventory::{KuryrInventory, KuryrNet, KuryrRemains, KuryrRouter, KuryrTrunk, Named, TAG_PREFIX, carries, tag_of};
+use super::inventory::{
+    CloudObjectRef, KuryrInventory, KuryrNet, KuryrRemains, KuryrRouter, KuryrTrunk, TAG_PREFIX, carries, tag_of,
+};
 use super::remains::{node_rules, unused_ips};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::kuryr::rbac::READ_KURYR;
@@ -356,8 +358,8 @@ fn router(
     Ok(Some(KuryrRouter { id: router.id.clone(), name: router.name.clone(), stays }))
 }
 
-fn name<R: Resource>(object: &R) -> Named {
-    Named { id: object.id().to_owned(), name: object.name().to_owned() }
+fn name<R: Resource>(object: &R) -> CloudObjectRef {
+    CloudObjectRef { id: object.id().to_owned(), name: object.name().to_owned() }
 }
 
 #[cfg(test)]

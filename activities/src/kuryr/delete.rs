@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
-use windlass_cluster::openstack::{Balancer, CallFailed, Cloud, Network, Resource, Router, SecurityGroup, SubnetPool};
+use windlass_cluster::openstack::{Balancer, Cloud, CloudError, Network, Resource, Router, SecurityGroup, SubnetPool};
 use windlass_cluster::shell::quote;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck};
 
@@ -97,7 +97,7 @@ pub struct CloudObjectGone {
 }
 
 /// What is seen of an object.
-struct Look {
+struct DeletionStatus {
     is_ours: bool,
     /// Of load balancers, how far a change of it has come.
     state: String,
@@ -151,16 +151,16 @@ impl Activity for DeleteCloudObject {
                 match self.ask(&cloud).await {
                     Ok(()) if self.kind == CloudKind::LoadBalancer => asked = true,
                     Ok(()) => continue,
-                    Err(CallFailed::Conflict(said)) if self.kind == CloudKind::Router => {
+                    Err(CloudError::Conflict(said)) if self.kind == CloudKind::Router => {
                         return Ok(
                             self.kept(&format!("it is in use ({said}), and the nodes may depend on it; leave it as it is"))
                         );
                     }
-                    Err(CallFailed::Conflict(said)) => {
+                    Err(CloudError::Conflict(said)) => {
                         self.check_no_network_was_missed(&cloud).await?;
                         cx.progress(format!("{} {} is still in use: {said}", self.kind, self.name));
                     }
-                    Err(CallFailed::Other(error)) => return Err(error),
+                    Err(CloudError::Other(error)) => return Err(error),
                 }
             }
             cx.sleep(PAUSE).await;
@@ -199,12 +199,12 @@ impl DeleteCloudObject {
         if self.kind == CloudKind::LoadBalancer { "?cascade=true" } else { "" }
     }
 
-    async fn look(&self, cloud: &Cloud<'_>) -> Result<Option<Look>, ActivityError> {
+    async fn look(&self, cloud: &Cloud<'_>) -> Result<Option<DeletionStatus>, ActivityError> {
         let tag = self.tag.as_str();
         match self.kind {
             CloudKind::LoadBalancer => {
                 let found = cloud.get::<Balancer>(&self.id).await?.filter(|found| found.provisioning_status != "DELETED");
-                Ok(found.map(|found| Look { is_ours: found.carries(tag), state: found.provisioning_status }))
+                Ok(found.map(|found| DeletionStatus { is_ours: found.carries(tag), state: found.provisioning_status }))
             }
             CloudKind::Network => tagged::<Network>(cloud, &self.id, tag).await,
             CloudKind::SecurityGroup => tagged::<SecurityGroup>(cloud, &self.id, tag).await,
@@ -213,7 +213,7 @@ impl DeleteCloudObject {
         }
     }
 
-    async fn ask(&self, cloud: &Cloud<'_>) -> Result<(), CallFailed> {
+    async fn ask(&self, cloud: &Cloud<'_>) -> Result<(), CloudError> {
         let query = self.query();
         let deleted = match self.kind {
             CloudKind::LoadBalancer => cloud.delete::<Balancer>(&self.id, query).await,
@@ -278,7 +278,7 @@ impl DeleteCloudObject {
     }
 }
 
-async fn tagged<R: Resource>(cloud: &Cloud<'_>, id: &str, tag: &str) -> Result<Option<Look>, ActivityError> {
+async fn tagged<R: Resource>(cloud: &Cloud<'_>, id: &str, tag: &str) -> Result<Option<DeletionStatus>, ActivityError> {
     let object = cloud.get::<R>(id).await?;
-    Ok(object.map(|object| Look { is_ours: carries(&object, tag), state: String::new() }))
+    Ok(object.map(|object| DeletionStatus { is_ours: carries(&object, tag), state: String::new() }))
 }

@@ -4,7 +4,7 @@ use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::Cluster;
-use windlass_cluster::openstack::{CallFailed, Network, Port, Resource as _, Router, Subnet, Trunk};
+use windlass_cluster::openstack::{CloudError, Network, Port, Resource as _, Router, Subnet, Trunk};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::inventory::carries;
@@ -70,13 +70,13 @@ impl Activity for DetachSubnet {
         let body = json!({"subnet_id": self.subnet});
         match cloud.change::<Router>(Method::PUT, &self.router, "remove_router_interface", &body).await {
             Ok(_) => Ok(Detached { already: false }),
-            Err(CallFailed::Conflict(said)) => {
+            Err(CloudError::Conflict(said)) => {
                 let message = format!("subnet {} can't be detached from router {}: {said}", self.subnet, self.router);
                 Err(ActivityError::transient("in-use", message))
             }
             // Of a network with several subnets, this one was off it already.
-            Err(CallFailed::Other(error)) if error.code == "not-found" => Ok(Detached { already: true }),
-            Err(CallFailed::Other(error)) => Err(error),
+            Err(CloudError::Other(error)) if error.code == "not-found" => Ok(Detached { already: true }),
+            Err(CloudError::Other(error)) => Err(error),
         }
     }
 }

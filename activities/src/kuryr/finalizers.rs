@@ -16,7 +16,7 @@ use crate::rbac::{Permission, on, within};
 const ROUNDS: u32 = 10;
 
 /// After how many objects it is said how far it is.
-const TOLD_EVERY: usize = 25;
+const REPORT_EVERY: usize = 25;
 
 /// A kind of object that Kuryr puts a finalizer on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -164,7 +164,7 @@ async fn strip<K: View>(cx: &ActivityContext<Cluster>, finalizer: &str) -> Resul
         }
         let count = held.len();
         for (done, (object, patch)) in held.into_iter().enumerate() {
-            if done % TOLD_EVERY == 0 {
+            if done % REPORT_EVERY == 0 {
                 cx.progress(format!("{done} of {count} {} are done", K::RESOURCE.plural));
             }
             match cluster.patch::<K>(Some(object.namespace_name()), object.name(), &patch).await {

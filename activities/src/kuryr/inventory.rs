@@ -24,11 +24,11 @@ pub struct KuryrInventory {
     /// The nodes' trunks, and what of Kuryr's they carry. The trunks themselves are the nodes'.
     pub trunks: Vec<KuryrTrunk>,
     /// Load balancers.
-    pub balancers: Vec<Named>,
+    pub balancers: Vec<CloudObjectRef>,
     /// Security groups.
-    pub groups: Vec<Named>,
+    pub groups: Vec<CloudObjectRef>,
     /// Pools of addresses for subnets.
-    pub pools: Vec<Named>,
+    pub pools: Vec<CloudObjectRef>,
     /// What has the cluster's tag or is of Kuryr's making, but not both, one line each: left alone.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_ours: Vec<String>,
@@ -42,7 +42,7 @@ pub struct KuryrInventory {
 
 /// An object of the cloud.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
-pub struct Named {
+pub struct CloudObjectRef {
     /// Its id.
     pub id: String,
     /// Its name.
@@ -100,7 +100,7 @@ impl KuryrInventory {
             union(services, later.services.into_iter().collect(), |net| net.id.clone(), merge_nets).into_iter().next();
         let carries = |a: &mut KuryrTrunk, b: KuryrTrunk| merge_ids(&mut a.ports, b.ports);
         self.trunks = union(self.trunks, later.trunks, |trunk| trunk.id.clone(), carries);
-        let same = |_: &mut Named, _: Named| {};
+        let same = |_: &mut CloudObjectRef, _: CloudObjectRef| {};
         self.balancers = union(self.balancers, later.balancers, |one| one.id.clone(), same);
         self.groups = union(self.groups, later.groups, |one| one.id.clone(), same);
         self.pools = union(self.pools, later.pools, |one| one.id.clone(), same);
@@ -117,7 +117,7 @@ impl KuryrInventory {
     }
 
     /// How much there is, for a person: `14 networks with 320 ports, 9 load balancers, …`.
-    pub fn in_words(&self) -> String {
+    pub fn describe(&self) -> String {
         let nets = self.networks.len() + usize::from(self.services.is_some());
         let ports: usize = self.networks.iter().chain(&self.services).map(|net| net.ports.len()).sum();
         let counted = |count: usize, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
@@ -175,7 +175,7 @@ pub struct KuryrRemains {
     /// The services of type `LoadBalancer`.
     pub exposed: Vec<ExposedService>,
     /// Kuryr's floating IPs that nothing else uses or requests, each named by its address.
-    pub floating_ips: Vec<Named>,
+    pub floating_ips: Vec<CloudObjectRef>,
     /// The ids of the rules that admit Kuryr's pods and load balancers, by the name of their security group.
     pub rules: BTreeMap<String, Vec<String>>,
 }
@@ -205,8 +205,8 @@ mod tests {
         KuryrNet { id: id.to_owned(), name: format!("ns/{id}-net"), subnets: vec![format!("sub-{id}")], ports }
     }
 
-    fn named(id: &str) -> Named {
-        Named { id: id.to_owned(), name: id.to_owned() }
+    fn named(id: &str) -> CloudObjectRef {
+        CloudObjectRef { id: id.to_owned(), name: id.to_owned() }
     }
 
     #[test]

@@ -15,4 +15,4 @@ mod rbac;
 pub mod remains;
 pub mod sweep;
 
-pub use inventory::{KuryrInventory, KuryrNet, KuryrRemains, KuryrRouter, KuryrTrunk, Named};
+pub use inventory::{CloudObjectRef, KuryrInventory, KuryrNet, KuryrRemains, KuryrRouter, KuryrTrunk};

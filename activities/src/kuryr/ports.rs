@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
-use windlass_cluster::openstack::{CallFailed, Network, Port, Resource as _};
+use windlass_cluster::openstack::{CloudError, Network, Port, Resource as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::inventory::carries;
@@ -14,13 +14,13 @@ use crate::rbac::Permission;
 use crate::text::list;
 
 /// How many deletions may be under way at a time, as in the vendor's text: Neutron serves other clusters, too.
-const AT_A_TIME: usize = 20;
+const CONCURRENCY: usize = 20;
 
 /// How soon ports that are still needed are tried again.
 const PAUSE: Duration = Duration::from_secs(10);
 
 /// How many ports a message names.
-const NAMED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// Deletes the ports of one network of Kuryr's, those of its router excepted.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -81,13 +81,13 @@ impl Activity for DeletePorts {
                 let cloud = &cloud;
                 async move { cloud.delete::<Port>(&port.id, "").await }
             });
-            let outcomes: Vec<_> = outcomes.buffer_unordered(AT_A_TIME).collect().await;
+            let outcomes: Vec<_> = outcomes.buffer_unordered(CONCURRENCY).collect().await;
             let mut held = None;
             for outcome in outcomes {
                 match outcome {
                     Ok(was_there) => deleted += usize::from(was_there),
-                    Err(CallFailed::Conflict(said)) => held = Some(said),
-                    Err(CallFailed::Other(error)) => return Err(error),
+                    Err(CloudError::Conflict(said)) => held = Some(said),
+                    Err(CloudError::Other(error)) => return Err(error),
                 }
             }
             if let Some(said) = held {
@@ -124,7 +124,7 @@ fn ours(network: &str, ports: Vec<Port>, tag: &str) -> Result<Vec<Port>, Activit
         "{} ports of network {network} do not have the tag {tag}: {}; nothing was deleted; check them with `openstack \
          port show`, delete or tag them, then retry",
         others.len(),
-        list::with_ellipsis(&named, NAMED)
+        list::with_ellipsis(&named, MAX_LISTED)
     );
     Err(ActivityError::permanent("not-ours", message))
 }

@@ -12,7 +12,7 @@ use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::exposed::{ExposedService, exposed};
-use super::inventory::{KuryrRemains, Named, carries, tag_of};
+use super::inventory::{CloudObjectRef, KuryrRemains, carries, tag_of};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::kuryr::rbac::{LIST_SERVICES, READ_NETWORK};
 use crate::rbac::Permission;
@@ -96,13 +96,18 @@ impl ClusterActivity for ReportRemains {
 }
 
 /// The floating IPs of Kuryr that have no use once `kuryr_ports` are gone.
-pub(super) fn unused_ips(ips: &[FloatingIp], tag: &str, exposed: &[ExposedService], kuryr_ports: &BTreeSet<&str>) -> Vec<Named> {
-    let mut unused: Vec<Named> = ips
+pub(super) fn unused_ips(
+    ips: &[FloatingIp],
+    tag: &str,
+    exposed: &[ExposedService],
+    kuryr_ports: &BTreeSet<&str>,
+) -> Vec<CloudObjectRef> {
+    let mut unused: Vec<CloudObjectRef> = ips
         .iter()
         .filter(|ip| carries(*ip, tag) && ip.description == ALLOCATED_BY_KURYR)
         .filter(|ip| ip.port_id.is_empty() || kuryr_ports.contains(ip.port_id.as_str()))
         .filter(|ip| !exposed.iter().any(|service| service.needs(&ip.floating_ip_address)))
-        .map(|ip| Named { id: ip.id.clone(), name: ip.floating_ip_address.clone() })
+        .map(|ip| CloudObjectRef { id: ip.id.clone(), name: ip.floating_ip_address.clone() })
         .collect();
     unused.sort();
     unused

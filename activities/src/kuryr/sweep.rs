@@ -15,7 +15,7 @@ use crate::text::list;
 const DELETED: &str = "Kuryr's networks, load balancers, security groups and subnet pools";
 
 /// How many objects of a kind a message names.
-const NAMED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// Looks for what of Kuryr's is still in the cloud.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -56,7 +56,7 @@ impl Activity for SweepKuryr {
                 "still in cloud {} with the tag {}: {}; delete them, then retry",
                 self.cloud,
                 left.tag(),
-                in_words(&left).join("; ")
+                describe(&left).join("; ")
             );
             return Err(ActivityError::transient("left", message));
         }
@@ -82,7 +82,7 @@ impl ClusterActivity for SweepKuryr {
     }
 }
 
-fn in_words(left: &KuryrInventory) -> Vec<String> {
+fn describe(left: &KuryrInventory) -> Vec<String> {
     let nets = left.networks.iter().chain(&left.services).map(|net| net.id.as_str()).collect();
     let trunks = left.trunks.iter().filter(|trunk| !trunk.ports.is_empty()).map(|trunk| trunk.id.as_str()).collect();
     let kinds: [(&str, Vec<&str>); 5] = [
@@ -93,7 +93,7 @@ fn in_words(left: &KuryrInventory) -> Vec<String> {
         ("subnet pools", left.pools.iter().map(|one| one.id.as_str()).collect()),
     ];
     let words = |(kind, ids): (&str, Vec<&str>)| {
-        let named = list::with_ellipsis(&ids, NAMED);
+        let named = list::with_ellipsis(&ids, MAX_LISTED);
         (!ids.is_empty()).then(|| format!("{} {kind} ({named})", ids.len()))
     };
     kinds.into_iter().filter_map(words).collect()

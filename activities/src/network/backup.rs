@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use windlass_cluster::Cluster;
-use windlass_cluster::views::{RawClusterNetwork, RawNetworkOperator, Served};
+use windlass_cluster::views::{ApiResource, RawClusterNetwork, RawNetworkOperator};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::egress::EgressObjects;
@@ -68,7 +68,7 @@ impl Activity for BackUpNetwork {
                 object["kind"] = json!(kind);
                 items.push(object);
             };
-            cx.world().each_object(Served { api_version, plural }, None, take).await?;
+            cx.world().each_object(ApiResource { api_version, plural }, None, take).await?;
         }
         let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
         let text = format!("{list:#}\n");

@@ -14,7 +14,7 @@ pub(super) const INSTALL_CONFIG: (&str, &str) = ("kube-system", "cluster-config-
 const KEY: &str = "install-config";
 
 /// How many hosts are named in a line.
-const NAMED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
@@ -53,13 +53,13 @@ pub(super) fn ranges(installed: Option<&ConfigMap>, nodes: &[Node]) -> Vec<IpNet
 
 /// The largest packet of each host's way out, by the names of those that share it; none where nothing tells of the hosts' interfaces.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct Packets {
+pub(super) struct HostMtus {
     sizes: BTreeMap<u32, Vec<String>>,
     /// What the new plugin adds to each packet.
     overhead: u32,
 }
 
-impl Packets {
+impl HostMtus {
     pub(super) fn of(states: &[NodeNetworkState], overhead: u32) -> Self {
         let mut sizes: BTreeMap<u32, Vec<String>> = BTreeMap::new();
         for state in states {
@@ -116,7 +116,7 @@ pub(super) fn default_interface(state: &NodeNetworkState) -> Option<&HostInterfa
 }
 
 fn some(hosts: &[String]) -> String {
-    list::and_more(hosts, NAMED)
+    list::and_more(hosts, MAX_LISTED)
 }
 
 #[cfg(test)]
@@ -162,7 +162,7 @@ mod tests {
     /// Seen to fail with: any interface taken for the one with the default route; the tunnels' share left out.
     #[test]
     fn the_smallest_way_out_decides_and_is_named() {
-        let packets = Packets::of(&[host("a", 1500), host("b", 9001), host("c", 9001)], 100);
+        let packets = HostMtus::of(&[host("a", 1500), host("b", 9001), host("c", 9001)], 100);
         assert_eq!(packets.troubles(1400), Vec::<String>::new());
         let [small] = packets.troubles(1401).try_into().unwrap();
         assert!(
@@ -171,8 +171,8 @@ mod tests {
         );
         assert_eq!(packets.troubles(8950).len(), 2);
         assert!(packets.unequal().unwrap().starts_with("the hosts have different MTUs: a has 1500, others up to 9001"));
-        assert_eq!(Packets::of(&[host("a", 1500), host("b", 1500)], 100).unequal(), None);
+        assert_eq!(HostMtus::of(&[host("a", 1500), host("b", 1500)], 100).unequal(), None);
         let mute = [state("a", &json!([{"name": "eth0"}]), &json!([])), state("b", &Value::Null, &Value::Null)];
-        assert_eq!(Packets::of(&mute, 100).smallest(), None);
+        assert_eq!(HostMtus::of(&mute, 100).smallest(), None);
     }
 }

@@ -44,7 +44,7 @@ pub struct PrepareMigration {
 
 /// That the operator is told so.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct MigrationWished {
+pub struct MigrationRequested {
     /// The generation of the object that has it.
     pub generation: i64,
     /// Whether it was so already.
@@ -69,7 +69,7 @@ impl Activity for PrepareMigration {
     const NAME: ActivityName = ActivityName::new("prepare-network-migration");
     const EFFECT: Effect = Effect::Declare;
     type World = Cluster;
-    type Output = MigrationWished;
+    type Output = MigrationRequested;
 
     fn summary(&self) -> String {
         if self.to.is_prepared_after_switch() {
@@ -82,16 +82,16 @@ impl Activity for PrepareMigration {
         vec![patch_line::<NetworkOperator>(None, CLUSTER, &Patch::Merge(self.patch()))]
     }
 
-    fn assumed(&self) -> Option<MigrationWished> {
-        Some(MigrationWished { generation: 0, already: false })
+    fn assumed(&self) -> Option<MigrationRequested> {
+        Some(MigrationRequested { generation: 0, already: false })
     }
 
-    async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationWished, ActivityError> {
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationRequested, ActivityError> {
         let found: Value = whole(cx.world()).await?;
         let patch = self.patch();
         let generation = |object: &Value| object["metadata"]["generation"].as_i64().unwrap_or_default();
         if contains(&found["spec"], &patch["spec"]) {
-            return Ok(MigrationWished { generation: generation(&found), already: true });
+            return Ok(MigrationRequested { generation: generation(&found), already: true });
         }
         let other = found["spec"]["migration"]["networkType"].as_str().filter(|other| *other != self.to.name());
         if let Some(other) = other {
@@ -105,7 +105,7 @@ impl Activity for PrepareMigration {
             refuse_unpaused_pools(cx.world()).await?;
         }
         let set: NetworkOperator = cx.world().patch(None, CLUSTER, &Patch::Merge(patch)).await?;
-        Ok(MigrationWished { generation: set.metadata.generation.unwrap_or_default(), already: false })
+        Ok(MigrationRequested { generation: set.metadata.generation.unwrap_or_default(), already: false })
     }
 }
 
@@ -156,7 +156,7 @@ impl Activity for ConfigurePlugin {
     const NAME: ActivityName = ActivityName::new("configure-network-plugin");
     const EFFECT: Effect = Effect::Declare;
     type World = Cluster;
-    type Output = MigrationWished;
+    type Output = MigrationRequested;
 
     fn summary(&self) -> String {
         format!("write the settings of {}", self.plugin)
@@ -166,17 +166,17 @@ impl Activity for ConfigurePlugin {
         vec![patch_line::<NetworkOperator>(None, CLUSTER, &Patch::Merge(self.patch()))]
     }
 
-    fn assumed(&self) -> Option<MigrationWished> {
-        Some(MigrationWished { generation: 0, already: false })
+    fn assumed(&self) -> Option<MigrationRequested> {
+        Some(MigrationRequested { generation: 0, already: false })
     }
 
-    async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationWished, ActivityError> {
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationRequested, ActivityError> {
         let mut found: RawNetworkOperator = cx.world().must_get(None, CLUSTER).await?;
         let already = contains(found.spec(), &self.patch()["spec"]);
         if !already {
             found = cx.world().patch(None, CLUSTER, &Patch::Merge(self.patch())).await?;
         }
-        Ok(MigrationWished { generation: found.metadata.generation.unwrap_or_default(), already })
+        Ok(MigrationRequested { generation: found.metadata.generation.unwrap_or_default(), already })
     }
 }
 

@@ -18,7 +18,7 @@ use crate::text::requests::ASSUMED;
 const UNIT: &str = "ovs-configuration.service";
 
 /// How many nodes are named in an error.
-const NAMED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// Looks at the machine configuration that every node runs: one that was not prepared comes back from its reboot without a network.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -70,7 +70,7 @@ impl Activity for CheckPrepared {
             );
             return Err(ActivityError::permanent("taken-back", message));
         }
-        let named = list::entries(&troubles, NAMED).join("; ");
+        let named = list::entries(&troubles, MAX_LISTED).join("; ");
         let advice = "see `oc describe node` and the log of its machine-config-daemon, fix the cause, then retry";
         Err(ActivityError::transient("not-prepared", format!("not every node is prepared for {}: {named}; {advice}", self.to)))
     }

@@ -28,7 +28,7 @@ pub struct AwaitPods {
 
 /// Where pods come up.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct PodsSeen {
+pub struct PodsObservation {
     /// The nodes on which most pods are not ready, by name.
     pub stranded: Vec<Stranded>,
     /// What was seen.
@@ -46,7 +46,7 @@ pub struct Stranded {
 
 /// The pods of a node that need the pods' network.
 #[derive(Default)]
-struct OnNode {
+struct NodePodCounts {
     all: usize,
     /// Those that are not ready, as `namespace/name`.
     down: Vec<String>,
@@ -56,17 +56,17 @@ impl Activity for AwaitPods {
     const NAME: ActivityName = ActivityName::new("await-pods");
     const EFFECT: Effect = Effect::Observe;
     type World = Cluster;
-    type Output = PodsSeen;
+    type Output = PodsObservation;
 
     fn summary(&self) -> String {
         format!("wait up to {} minutes for pods to come up on every node", self.minutes)
     }
 
-    fn assumed(&self) -> Option<PodsSeen> {
-        Some(PodsSeen { stranded: Vec::new(), evidence: ASSUMED.to_owned() })
+    fn assumed(&self) -> Option<PodsObservation> {
+        Some(PodsObservation { stranded: Vec::new(), evidence: ASSUMED.to_owned() })
     }
 
-    async fn run(self, cx: ActivityContext<Cluster>) -> Result<PodsSeen, ActivityError> {
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<PodsObservation, ActivityError> {
         let limit = Duration::from_secs(u64::from(self.minutes) * 60);
         let begun = cx.now();
         let query = Query { fields: Some("status.phase!=Succeeded".to_owned()), ..Query::default() };
@@ -95,8 +95,8 @@ impl ClusterActivity for AwaitPods {
     }
 }
 
-fn judge(pods: &[Pod]) -> PodsSeen {
-    let mut nodes: BTreeMap<&str, OnNode> = BTreeMap::new();
+fn judge(pods: &[Pod]) -> PodsObservation {
+    let mut nodes: BTreeMap<&str, NodePodCounts> = BTreeMap::new();
     for pod in pods {
         // A pod on its host's network starts whatever became of the other one.
         let Some(node) = pod.spec.node_name.as_deref().filter(|_| !pod.spec.host_network) else { continue };
@@ -114,10 +114,10 @@ fn judge(pods: &[Pod]) -> PodsSeen {
         [] => format!("pods are up on {} nodes", nodes.len()),
         [..] => stranded.iter().map(|one| format!("{}: {}", one.node, one.why)).collect::<Vec<_>>().join("; "),
     };
-    PodsSeen { stranded, evidence }
+    PodsObservation { stranded, evidence }
 }
 
-impl OnNode {
+impl NodePodCounts {
     fn stranded(&self, node: &str) -> Option<Stranded> {
         let down = self.down.len();
         let example = self.down.first().filter(|_| down >= FEWEST && down * 2 > self.all)?;

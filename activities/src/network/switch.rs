@@ -128,7 +128,7 @@ pub struct AwaitMultus {
 
 /// How far multus came.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct MultusSeen {
+pub struct MultusObservation {
     /// Whether all of its pods are new and ready.
     pub complete: bool,
     /// What was seen last.
@@ -139,30 +139,30 @@ impl Activity for AwaitMultus {
     const NAME: ActivityName = ActivityName::new("await-multus");
     const EFFECT: Effect = Effect::Observe;
     type World = Cluster;
-    type Output = MultusSeen;
+    type Output = MultusObservation;
 
     fn summary(&self) -> String {
         format!("wait up to {} minutes for multus to roll out", self.minutes)
     }
 
-    fn assumed(&self) -> Option<MultusSeen> {
-        Some(MultusSeen { complete: true, evidence: ASSUMED.to_owned() })
+    fn assumed(&self) -> Option<MultusObservation> {
+        Some(MultusObservation { complete: true, evidence: ASSUMED.to_owned() })
     }
 
-    async fn run(self, cx: ActivityContext<Cluster>) -> Result<MultusSeen, ActivityError> {
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<MultusObservation, ActivityError> {
         let limit = Duration::from_secs(u64::from(self.minutes) * 60);
         let begun = cx.now();
         loop {
             let evidence = match cx.world().get::<DaemonSet>(Some(MULTUS.0), MULTUS.1).await {
                 Ok(Some(set)) if is_rolled_out(&set) => {
-                    return Ok(MultusSeen { complete: true, evidence: in_words(&set) });
+                    return Ok(MultusObservation { complete: true, evidence: describe(&set) });
                 }
-                Ok(Some(set)) => in_words(&set),
+                Ok(Some(set)) => describe(&set),
                 Ok(None) => "there is no multus".to_owned(),
                 Err(error) => format!("the cluster can't be reached: {error}"),
             };
             if cx.now().since(begun) >= limit {
-                return Ok(MultusSeen { complete: false, evidence: format!("{evidence}; stopped waiting") });
+                return Ok(MultusObservation { complete: false, evidence: format!("{evidence}; stopped waiting") });
             }
             cx.progress(evidence);
             cx.sleep(PAUSE).await;
@@ -190,7 +190,7 @@ fn is_rolled_out(set: &DaemonSet) -> bool {
         && status.number_available >= status.desired_number_scheduled
 }
 
-fn in_words(set: &DaemonSet) -> String {
+fn describe(set: &DaemonSet) -> String {
     let status = &set.status;
     format!(
         "{} of {} multus pods are updated, {} available",

@@ -18,10 +18,10 @@ use crate::rbac::{Permission, on};
 use crate::text::list;
 
 /// A cloud's services answer a few dozen requests a second.
-const AT_ONCE: usize = 8;
+const CONCURRENCY: usize = 8;
 
 /// How many nodes are named in a line.
-const NAMED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// Looks whether every node may send UDP to every other at the port of the tunnels.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -35,14 +35,14 @@ pub struct CheckTunnels {
 
 /// What was found.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct TunnelsSeen {
+pub struct TunnelsObservation {
     /// What must be mended first, one line each.
     pub blockers: Vec<String>,
 }
 
 /// A node as the cloud's firewall sees it.
 #[derive(Clone, Default)]
-struct Place {
+struct TunnelEndpoint {
     name: String,
     address: Option<IpAddr>,
     /// The security groups of its ports; none if the cloud lets everything through.
@@ -53,19 +53,20 @@ impl Activity for CheckTunnels {
     const NAME: ActivityName = ActivityName::new("check-tunnels");
     const EFFECT: Effect = Effect::Observe;
     type World = Cluster;
-    type Output = TunnelsSeen;
+    type Output = TunnelsObservation;
 
     fn summary(&self) -> String {
         format!("check that cloud {} allows UDP {} between all nodes", self.cloud, self.port())
     }
 
-    async fn run(self, cx: ActivityContext<Cluster>) -> Result<TunnelsSeen, ActivityError> {
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<TunnelsObservation, ActivityError> {
         let mut nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
         nodes.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
         let cloud = cx.world().cloud(&self.cloud).await?;
-        let reads: Vec<_> = nodes.iter().map(|node| Place::read(&cloud, Boot::of(node)).boxed()).collect();
-        let places: Vec<Result<Place, ActivityError>> = futures::stream::iter(reads).buffered(AT_ONCE).collect().await;
-        let places = places.into_iter().collect::<Result<Vec<Place>, _>>()?;
+        let reads: Vec<_> = nodes.iter().map(|node| TunnelEndpoint::read(&cloud, Boot::of(node)).boxed()).collect();
+        let places: Vec<Result<TunnelEndpoint, ActivityError>> =
+            futures::stream::iter(reads).buffered(CONCURRENCY).collect().await;
+        let places = places.into_iter().collect::<Result<Vec<TunnelEndpoint>, _>>()?;
         let mut groups = BTreeMap::new();
         for id in places.iter().flat_map(|place| place.groups.iter().flatten()) {
             if !groups.contains_key(id) {
@@ -73,12 +74,12 @@ impl Activity for CheckTunnels {
                 groups.insert(id.clone(), group.unwrap_or_default().rules);
             }
         }
-        Ok(TunnelsSeen { blockers: self.judge(&places, &groups) })
+        Ok(TunnelsObservation { blockers: self.judge(&places, &groups) })
     }
 }
 
 impl ClusterActivity for CheckTunnels {
-    const PLANNING: Planning<Self> = Planning::Check(|tunnels: &mut TunnelsSeen| &mut tunnels.blockers);
+    const PLANNING: Planning<Self> = Planning::Check(|tunnels: &mut TunnelsObservation| &mut tunnels.blockers);
     card!();
 
     fn permissions() -> Vec<Permission> {
@@ -90,7 +91,7 @@ impl ClusterActivity for CheckTunnels {
     }
 }
 
-impl Place {
+impl TunnelEndpoint {
     async fn read(cloud: &Cloud<'_>, boot: Boot) -> Result<Self, ActivityError> {
         let place = Self { name: boot.node.to_string(), address: boot.addresses.first().copied(), groups: None };
         // Whoever is no server of this cloud is none of its firewall's, either.
@@ -107,16 +108,17 @@ impl CheckTunnels {
         self.port.unwrap_or(GENEVE_PORT)
     }
 
-    fn judge(&self, places: &[Place], groups: &BTreeMap<String, Vec<GroupRule>>) -> Vec<String> {
+    fn judge(&self, places: &[TunnelEndpoint], groups: &BTreeMap<String, Vec<GroupRule>>) -> Vec<String> {
         let port = self.port();
-        let hears = |to: &Place, from: &Place| {
+        let hears = |to: &TunnelEndpoint, from: &TunnelEndpoint| {
             let Some(own) = &to.groups else { return true };
             let rules = own.iter().filter_map(|id| groups.get(id)).flatten();
             rules.into_iter().any(|rule| lets_in(rule, port) && comes_from(rule, from))
         };
-        let deaf =
-            |to: &Place| places.iter().find(|from| from.name != to.name && !hears(to, from)).map(|from| (to.clone(), from));
-        let deaf: Vec<(Place, &Place)> = places.iter().filter_map(deaf).collect();
+        let deaf = |to: &TunnelEndpoint| {
+            places.iter().find(|from| from.name != to.name && !hears(to, from)).map(|from| (to.clone(), from))
+        };
+        let deaf: Vec<(TunnelEndpoint, &TunnelEndpoint)> = places.iter().filter_map(deaf).collect();
         let Some((first, from)) = deaf.first() else { return Vec::new() };
         let names: Vec<&str> = deaf.iter().map(|(to, _)| to.name.as_str()).collect();
         let group = first.groups.iter().flatten().next().map_or("GROUP", String::as_str);
@@ -125,7 +127,7 @@ impl CheckTunnels {
              security group rule create --protocol udp --dst-port {port} --remote-ip RANGE {group}` with the nodes' CIDR as \
              RANGE",
             self.cloud,
-            list::with_ellipsis(&names, NAMED),
+            list::with_ellipsis(&names, MAX_LISTED),
             from.name
         )]
     }
@@ -140,7 +142,7 @@ fn lets_in(rule: &GroupRule, port: u16) -> bool {
 }
 
 /// Whether a rule is about what a node sends.
-fn comes_from(rule: &GroupRule, from: &Place) -> bool {
+fn comes_from(rule: &GroupRule, from: &TunnelEndpoint) -> bool {
     match (&rule.remote_group_id, &rule.remote_ip_prefix) {
         (Some(group), _) => from.groups.iter().flatten().any(|own| own == group),
         (None, Some(range)) => match (range.parse::<IpNet>(), from.address) {
@@ -160,7 +162,7 @@ mod tests {
     /// Seen to fail with: rules for TCP counted; a rule of another group taken for one of the sender's.
     #[test]
     fn every_node_must_hear_every_other() {
-        let place = |name: &str, last: u8, groups: Option<&[&str]>| Place {
+        let place = |name: &str, last: u8, groups: Option<&[&str]>| TunnelEndpoint {
             name: name.to_owned(),
             address: Some([10, 0, 0, last].into()),
             groups: groups.map(|groups| groups.iter().map(|&id| id.to_owned()).collect()),

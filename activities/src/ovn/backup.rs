@@ -8,11 +8,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::fs;
 use windlass_cluster::Cluster;
-use windlass_cluster::exec::{Exec, Purpose};
+use windlass_cluster::exec::{CommandEffect, Exec};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::look::look;
-use super::{Database, OvnNamespace, Raft, Server, Standing};
+use super::observe::look;
+use super::{Database, OvnNamespace, Raft, RaftMember, RaftMemberState};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::central::CONTAINER;
 use crate::ovn::rbac::READ_CENTRAL;
@@ -24,7 +24,7 @@ const LIMIT: Duration = Duration::from_secs(25 * 60);
 /// The same for the command, which would else go on in the pod when nobody listens any more.
 const COMMAND_LIMIT: &str = "--timeout=1500";
 /// Far above any database that OVN works with.
-const MOST_BYTES: u64 = 1 << 30;
+const MAX_BYTES: u64 = 1 << 30;
 
 /// Copies a database from a member that is alive, and checks that the copy is whole.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -105,18 +105,19 @@ impl ClusterActivity for BackUpDatabase {
 
 /// A member to copy from.
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct Source {
+struct BackupSource {
     pod: String,
     /// `follower`, `leader`.
     role: &'static str,
 }
 
 /// The members to copy from: a follower that has everything first, because the leader has more to do.
-fn sources(raft: &Raft) -> Vec<Source> {
-    let caught_up = |server: &&Server| server.standing == Standing::Follower && server.behind.unwrap_or_default() == 0;
-    let of = |server: &Server, role| server.pod.clone().map(|pod| Source { pod, role });
+fn sources(raft: &Raft) -> Vec<BackupSource> {
+    let caught_up = |server: &&RaftMember| server.standing == RaftMemberState::Follower && server.behind.unwrap_or_default() == 0;
+    let of = |server: &RaftMember, role| server.pod.clone().map(|pod| BackupSource { pod, role });
     let followers = raft.voters().filter(caught_up).filter_map(|server| of(server, "follower"));
-    let leaders = raft.voters().filter(|server| server.standing == Standing::Leader).filter_map(|server| of(server, "leader"));
+    let leaders =
+        raft.voters().filter(|server| server.standing == RaftMemberState::Leader).filter_map(|server| of(server, "leader"));
     followers.chain(leaders).collect()
 }
 
@@ -126,7 +127,7 @@ impl BackUpDatabase {
         &self,
         cx: &ActivityContext<Cluster>,
         folder: &Path,
-        source: &Source,
+        source: &BackupSource,
     ) -> Result<Result<Copy, String>, ActivityError> {
         let (attempt, schema) = (cx.attempt(), self.database.schema());
         let path = folder.join(format!(".{}-{}.part", self.database.file(), attempt.command.0));
@@ -139,9 +140,9 @@ impl BackUpDatabase {
             pod: &source.pod,
             container: CONTAINER,
             words: &words,
-            purpose: Purpose::Look,
+            effect: CommandEffect::Read,
             limit: LIMIT,
-            most_bytes: MOST_BYTES,
+            max_bytes: MAX_BYTES,
         };
         let ended = match cx.world().exec_into(&exec, &mut file).await {
             Ok(ended) => ended,
@@ -149,14 +150,14 @@ impl BackUpDatabase {
             Err(error) => return Ok(Err(error.to_string())),
         };
         if ended.code != 0 {
-            return Ok(Err(format!("ovsdb-client ended with {}: {}", ended.code, ended.in_words())));
+            return Ok(Err(format!("ovsdb-client ended with {}: {}", ended.code, ended.describe())));
         }
         copy::close(file, &path).await?;
         copy::examine(path, schema).await
     }
 
     /// Gives a copy its name, which has the first digits of its hash: the same copy is there once.
-    async fn keep(&self, folder: &Path, copy: Copy, source: &Source) -> Result<DatabaseCopy, ActivityError> {
+    async fn keep(&self, folder: &Path, copy: Copy, source: &BackupSource) -> Result<DatabaseCopy, ActivityError> {
         let path = folder.join(format!("{}-{}.db", self.database.schema(), &copy.sha256[..16]));
         if copy::is_same(&path, &copy).await {
             // What can't be removed is found by whoever looks into the folder, and is harmless.
@@ -168,7 +169,7 @@ impl BackUpDatabase {
         Ok(DatabaseCopy { path: path.display().to_string(), bytes: copy.bytes, sha256: copy.sha256, evidence })
     }
 
-    fn evidence(&self, path: &Path, source: &Source) -> String {
+    fn evidence(&self, path: &Path, source: &BackupSource) -> String {
         let namespace = &self.namespace;
         let (schema, socket, port, path) =
             (self.database.schema(), self.database.socket(), self.database.raft_port(), path.display());

@@ -15,9 +15,9 @@ use windlass_cluster::Cluster;
 use windlass_cluster::views::Deployment;
 use windlass_engine::{ActivityContext, ActivityError};
 
-use super::look::{Look, look};
-use super::template::Told;
-use super::{Act, Central, Database, OvnNamespace, allow};
+use super::observe::{CentralObservation, look};
+use super::template::AddressVariable;
+use super::{Central, Database, DisruptiveAction, OvnNamespace, allow};
 
 /// The Deployment, and the label `app` of its pods.
 pub(super) const NAME: &str = "ovn-central";
@@ -27,33 +27,37 @@ pub(super) const CONTAINER: &str = "ovn-central";
 pub(super) const NODE_IPS: &str = "NODE_IPS";
 
 /// How often a guard that says no is asked again before it is believed: leaders are busy for moments.
-const LOOKS: u32 = 5;
-const BETWEEN_LOOKS: Duration = Duration::from_secs(2);
+const POLLS: u32 = 5;
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Looks at both databases, and lets an act pass only if one look shows that both let it.
-pub(super) async fn permitted(cx: &ActivityContext<Cluster>, namespace: &OvnNamespace, act: Act) -> Result<Look, ActivityError> {
+pub(super) async fn permitted(
+    cx: &ActivityContext<Cluster>,
+    namespace: &OvnNamespace,
+    act: DisruptiveAction,
+) -> Result<CentralObservation, ActivityError> {
     let mut looks = 1;
     loop {
         let look = look(cx.world(), namespace).await?;
         match Database::BOTH.into_iter().try_for_each(|database| allowed(&look.central, database, act)) {
             Ok(()) => return Ok(look),
-            Err(refusal) if looks == LOOKS => return Err(refusal),
+            Err(refusal) if looks == POLLS => return Err(refusal),
             Err(refusal) => cx.progress(refusal.to_string()),
         }
         looks += 1;
-        cx.sleep(BETWEEN_LOOKS).await;
+        cx.sleep(POLL_INTERVAL).await;
     }
 }
 
-fn allowed(central: &Central, database: Database, act: Act) -> Result<(), ActivityError> {
+fn allowed(central: &Central, database: Database, act: DisruptiveAction) -> Result<(), ActivityError> {
     let unseen = || ActivityError::transient("quorum-guard", format!("the {database} database was not found; check ovn-central"));
     allow(central.raft(database).ok_or_else(unseen)?, act)?;
     Ok(())
 }
 
 /// `NODE_IPS` as the template has it.
-fn told(deployment: &Deployment) -> Result<Told, ActivityError> {
-    Told::read(&deployment.spec.template.spec, CONTAINER, NODE_IPS).map_err(|why| {
+fn told(deployment: &Deployment) -> Result<AddressVariable, ActivityError> {
+    AddressVariable::read(&deployment.spec.template.spec, CONTAINER, NODE_IPS).map_err(|why| {
         let message = format!("the members of ovn-central can't be read from its Deployment: {why}; check it, then plan again");
         ActivityError::permanent("addresses-unreadable", message)
     })

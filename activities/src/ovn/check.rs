@@ -8,7 +8,7 @@ use windlass_cluster::{Cluster, NodeName};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::directory::DatabaseDirectory;
-use super::look::{LOOKS, PAUSE, look};
+use super::observe::{PAUSE, POLLS, look};
 use super::{Central, Database, Installation, OvnNamespace};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::rbac::READ_CENTRAL;
@@ -82,7 +82,7 @@ pub struct Leaving {
 
 impl Leaving {
     /// Its node and its address.
-    pub fn in_words(&self) -> String {
+    pub fn describe(&self) -> String {
         let Self { node, address, gone, .. } = self;
         if *gone { format!("{address} (its node is gone)") } else { format!("{node} ({address})") }
     }
@@ -122,7 +122,7 @@ impl Activity for CheckCentral {
         let first = look(cx.world(), &namespace).await?;
         let directory = DatabaseDirectory::read(cx.world(), &namespace, None).await?;
         let mut report = judge::judge(&self, &first, &directory);
-        for _ in 1..LOOKS {
+        for _ in 1..POLLS {
             if report.blockers.is_empty() {
                 break;
             }

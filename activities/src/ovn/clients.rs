@@ -14,7 +14,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use super::OvnNamespace;
 use super::placement::required_label;
-use super::template::{Told, change_in_words};
+use super::template::{AddressVariable, describe_change};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::NAMESPACE;
 use crate::ovn::rbac::{PATCH_DEPLOYMENT, READ_DEPLOYMENT, READ_SET};
@@ -22,7 +22,7 @@ use crate::rbac::{Permission, within};
 
 pub use pods::{ListStalePods, OvsPod, RestartOvsPod};
 pub use rollout::{AwaitClient, ClientRolledOut};
-use workload::Found;
+use workload::ClientWorkload;
 
 /// The variable that has the addresses.
 const OVN_DB_IPS: &str = "OVN_DB_IPS";
@@ -33,9 +33,9 @@ const CONTROLLER: &str = "kube-ovn-controller";
 
 /// A workload that is told where the databases are.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Client {
+pub struct OvnClient {
     /// Which sort of workload.
-    pub kind: Workload,
+    pub kind: ClientKind,
     /// Its name: `ovs-ovn`, `kube-ovn-controller`, `ovs-ovn-dpdk`, `ovn-ic-controller`.
     pub name: String,
     /// The container whose environment has it.
@@ -54,7 +54,7 @@ pub struct Client {
 
 /// A sort of workload.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub enum Workload {
+pub enum ClientKind {
     /// A Deployment.
     Deployment,
     /// A DaemonSet.
@@ -73,27 +73,27 @@ impl Activity for ListClients {
     const NAME: ActivityName = ActivityName::new("list-database-clients");
     const EFFECT: Effect = Effect::Observe;
     type World = Cluster;
-    type Output = Vec<Client>;
+    type Output = Vec<OvnClient>;
 
     fn summary(&self) -> String {
         "list the workloads that have the addresses of the databases".to_owned()
     }
 
-    fn assumed(&self) -> Option<Vec<Client>> {
+    fn assumed(&self) -> Option<Vec<OvnClient>> {
         None
     }
 
-    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<Client>, ActivityError> {
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<OvnClient>, ActivityError> {
         let query = Query { namespace: Some(self.namespace.to_string()), ..Query::default() };
         let sets: Vec<DaemonSet> = cx.world().list(&query).await?;
         let deployments: Vec<Deployment> = cx.world().list(&query).await?;
         let sets = sets.iter().map(|set| {
             let on_delete = set.spec.update_strategy.kind == "OnDelete";
-            clients(&self.namespace, Workload::DaemonSet, set.name(), &set.spec.template, on_delete)
+            clients(&self.namespace, ClientKind::DaemonSet, set.name(), &set.spec.template, on_delete)
         });
         let deployments = deployments.iter().map(|one| {
-            let found = clients(&self.namespace, Workload::Deployment, one.name(), &one.spec.template, false)?;
-            Ok(found.into_iter().map(|client| Client { per_member: runs_per_member(one, &client), ..client }).collect())
+            let found = clients(&self.namespace, ClientKind::Deployment, one.name(), &one.spec.template, false)?;
+            Ok(found.into_iter().map(|client| OvnClient { per_member: runs_per_member(one, &client), ..client }).collect())
         });
         let mut found = sets.chain(deployments).collect::<Result<Vec<_>, _>>()?.concat();
         let place = |name: &str| FIRST.iter().position(|first| *first == name).unwrap_or(FIRST.len());
@@ -120,16 +120,16 @@ impl ClusterActivity for ListClients {
 /// The containers of a workload that are told. An empty list means that they find the databases by their Services.
 fn clients(
     namespace: &OvnNamespace,
-    kind: Workload,
+    kind: ClientKind,
     name: &str,
     template: &PodTemplate,
     on_delete: bool,
-) -> Result<Vec<Client>, ActivityError> {
+) -> Result<Vec<OvnClient>, ActivityError> {
     let mut told = Vec::new();
     for container in template.spec.containers.iter().filter(|one| one.env.iter().any(|variable| variable.name == OVN_DB_IPS)) {
-        let read = Told::read(&template.spec, &container.name, OVN_DB_IPS).map_err(|why| unreadable(name, &why))?;
+        let read = AddressVariable::read(&template.spec, &container.name, OVN_DB_IPS).map_err(|why| unreadable(name, &why))?;
         let (name, container) = (name.to_owned(), container.name.clone());
-        told.push(Client {
+        told.push(OvnClient {
             kind,
             name,
             container,
@@ -144,7 +144,7 @@ fn clients(
 }
 
 /// With more replicas than labelled nodes, such a controller's rollout never completes.
-fn runs_per_member(deployment: &Deployment, client: &Client) -> bool {
+fn runs_per_member(deployment: &Deployment, client: &OvnClient) -> bool {
     let replicas = deployment.spec.replicas.and_then(|replicas| usize::try_from(replicas).ok());
     client.name == CONTROLLER
         && replicas == Some(client.addresses.len())
@@ -160,7 +160,7 @@ fn unreadable(name: &str, why: &str) -> ActivityError {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SetDatabaseAddresses {
     /// The workload as it was.
-    pub client: Client,
+    pub client: OvnClient,
     /// The addresses as they shall be.
     pub addresses: Vec<IpAddr>,
 }
@@ -193,9 +193,9 @@ impl Activity for SetDatabaseAddresses {
     }
 
     fn requests(&self) -> Vec<String> {
-        let change = change_in_words(&self.client.container, OVN_DB_IPS, &self.addresses);
+        let change = describe_change(&self.client.container, OVN_DB_IPS, &self.addresses);
         let patch = self.patch(vec![change]);
-        vec![Found::patch_line(&self.client, &patch)]
+        vec![ClientWorkload::patch_line(&self.client, &patch)]
     }
 
     fn assumed(&self) -> Option<AddressesSet> {
@@ -204,9 +204,9 @@ impl Activity for SetDatabaseAddresses {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<AddressesSet, ActivityError> {
         let client = &self.client;
-        let found = Found::read(cx.world(), client).await?;
-        let told =
-            Told::read(&found.template().spec, &client.container, OVN_DB_IPS).map_err(|why| unreadable(&client.name, &why))?;
+        let found = ClientWorkload::read(cx.world(), client).await?;
+        let told = AddressVariable::read(&found.template().spec, &client.container, OVN_DB_IPS)
+            .map_err(|why| unreadable(&client.name, &why))?;
         if told.addresses == self.addresses {
             return Ok(AddressesSet { already: true });
         }
@@ -232,7 +232,7 @@ impl ClusterActivity for SetDatabaseAddresses {
     }
 }
 
-fn changed(client: &Client, found: &[IpAddr], wished: &[IpAddr]) -> ActivityError {
+fn changed(client: &OvnClient, found: &[IpAddr], wished: &[IpAddr]) -> ActivityError {
     let [found, was, wished] = [found, &client.addresses, wished].map(super::list);
     let message = format!(
         "{} has the database addresses {found}; they were {was} when this was planned and should become {wished}: someone else \

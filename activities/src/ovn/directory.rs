@@ -2,14 +2,14 @@
 
 mod aside;
 mod host;
-mod look;
+mod inspect;
+mod location;
 mod path;
-mod place;
 mod pod;
 mod ssh;
 mod sweep;
 
 pub use aside::{DirectoryMoved, MoveDirectoryAside};
-pub use look::{DirectoryFound, LookAtDirectory};
+pub use inspect::{DirectoryFound, LookAtDirectory};
 pub use path::DatabaseDirectory;
 pub use sweep::{HostPodsSwept, SweepHostPods};

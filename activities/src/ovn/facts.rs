@@ -72,16 +72,16 @@ pub struct Raft {
     /// After how long without a leader an election begins, in milliseconds.
     pub election_timer_ms: u64,
     /// The members: by the leader's list if there is a leader, else by every list that was told, and whoever else answered.
-    pub servers: Vec<Server>,
+    pub servers: Vec<RaftMember>,
     /// What is not as it should be; empty if all is well. A text that was not understood is here, too.
-    pub troubles: Vec<Trouble>,
+    pub troubles: Vec<RaftProblem>,
 }
 
 /// Something in a raft that is not as it should be.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Trouble {
+pub struct RaftProblem {
     /// What sort of thing it is.
-    pub kind: TroubleKind,
+    pub kind: RaftProblemKind,
     /// The servers without which it would be gone; empty if it is about the raft as a whole.
     pub concerns: Vec<IpAddr>,
     /// One line with the evidence.
@@ -91,7 +91,7 @@ pub struct Trouble {
 /// What sort of thing is not as it should be.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum TroubleKind {
+pub enum RaftProblemKind {
     /// A server belongs to another cluster: it founded one of its own.
     Foreign,
     /// A server is being taken in or out, or the election timer is being changed.
@@ -104,7 +104,7 @@ pub enum TroubleKind {
     Amiss,
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for RaftProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
@@ -112,7 +112,7 @@ impl fmt::Display for Trouble {
 
 /// A server of a raft.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Server {
+pub struct RaftMember {
     /// Its address, without the port.
     pub address: IpAddr,
     /// Its raft address as the members write it: `tcp:[172.18.0.5]:6643`.
@@ -124,7 +124,7 @@ pub struct Server {
     /// The pod that it runs in, if it answered from one.
     pub pod: Option<String>,
     /// How it stands.
-    pub standing: Standing,
+    pub standing: RaftMemberState,
     /// Whether the members list it: it has a vote.
     pub votes: bool,
     /// How many entries it is behind the leader; only the leader knows.
@@ -134,7 +134,7 @@ pub struct Server {
 /// How a server of a raft stands.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Standing {
+pub enum RaftMemberState {
     /// It leads.
     Leader,
     /// It follows a leader.
@@ -161,7 +161,7 @@ pub enum Standing {
 
 const SILENT: &str = "does not answer";
 
-impl fmt::Display for Standing {
+impl fmt::Display for RaftMemberState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Leader => f.write_str("leads"),
@@ -176,7 +176,7 @@ impl fmt::Display for Standing {
     }
 }
 
-impl Trouble {
+impl RaftProblem {
     /// Whether it would be gone without these servers.
     pub fn is_only_about(&self, servers: &[IpAddr]) -> bool {
         !self.concerns.is_empty() && self.concerns.iter().all(|server| servers.contains(server))
@@ -192,46 +192,47 @@ impl Central {
 
 impl Raft {
     /// The servers that have a vote.
-    pub fn voters(&self) -> impl Iterator<Item = &Server> {
+    pub fn voters(&self) -> impl Iterator<Item = &RaftMember> {
         self.servers.iter().filter(|server| server.votes)
     }
 
     /// The server at an address.
-    pub fn at(&self, address: IpAddr) -> Option<&Server> {
+    pub fn at(&self, address: IpAddr) -> Option<&RaftMember> {
         self.servers.iter().find(|server| server.address == address)
     }
 
     /// What it is in one line: cluster, term, leader, and how each server stands.
-    pub fn in_words(&self) -> String {
+    pub fn describe(&self) -> String {
         let cluster = self.cluster.map_or_else(|| "no cluster".to_owned(), |id| format!("cluster {id}"));
-        let servers: Vec<String> = self.servers.iter().map(Server::in_words).collect();
+        let servers: Vec<String> = self.servers.iter().map(RaftMember::describe).collect();
         format!("{cluster}, term {}: {}", self.term, servers.join(", "))
     }
 
     /// Whether all is as it should be: one leader, everybody with a vote follows it, nothing is being changed.
     pub fn is_whole(&self) -> bool {
-        self.troubles.is_empty() && self.leader.is_some() && self.voters().all(Server::is_live)
+        self.troubles.is_empty() && self.leader.is_some() && self.voters().all(RaftMember::is_live)
     }
 }
 
-impl Server {
+impl RaftMember {
     /// Its address and the first digits of its id: `172.18.0.5 (d64b)`.
     pub fn label(&self) -> String {
         if self.short.is_empty() { self.address.to_string() } else { format!("{} ({})", self.address, self.short) }
     }
 
     /// Address, id, and how it stands.
-    pub fn in_words(&self) -> String {
+    pub fn describe(&self) -> String {
         let behind =
             self.behind.filter(|behind| *behind > 0).map(|behind| format!(", {behind} entries behind")).unwrap_or_default();
         let vote = if self.votes { "" } else { ", no vote" };
         // Why is a trouble of the raft, with all that was said.
-        let stands = if matches!(self.standing, Standing::Silent { .. }) { SILENT.to_owned() } else { self.standing.to_string() };
+        let stands =
+            if matches!(self.standing, RaftMemberState::Silent { .. }) { SILENT.to_owned() } else { self.standing.to_string() };
         format!("{} {stands}{behind}{vote}", self.label())
     }
 
     /// Whether it takes part in decisions now.
     pub fn is_live(&self) -> bool {
-        matches!(self.standing, Standing::Leader | Standing::Follower)
+        matches!(self.standing, RaftMemberState::Leader | RaftMemberState::Follower)
     }
 }

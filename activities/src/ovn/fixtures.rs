@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::raft::{Answer, Said};
-use super::status::{Connection, Membership, RaftStatus, Role, Server, Who};
+use super::raft::{PodReport, StatusResponse};
+use super::status::{Membership, RaftConnection, RaftPeer, RaftStatus, Role, ServerRef};
 use super::{Database, Raft};
 
 /// How one member is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Is {
+pub(crate) enum MemberFixture {
     /// Leads; the first of several is followed.
     Leading,
     /// Follows the leader; seeks one if there is none.
@@ -56,80 +56,87 @@ pub(crate) fn pod(member: u8) -> String {
 }
 
 /// What the members answer; the first is member 1.
-pub(crate) fn answers(members: &[Is]) -> Vec<Answer> {
-    let each = (1..).zip(members).map(|(member, is)| Answer {
+pub(crate) fn answers(members: &[MemberFixture]) -> Vec<StatusResponse> {
+    let each = (1..).zip(members).map(|(member, is)| StatusResponse {
         pod: pod(member),
         address: Some(address(member)),
         runs: true,
-        said: if *is == Is::Silent {
-            Said::Nothing("no answer within 10 s".to_owned())
+        said: if *is == MemberFixture::Silent {
+            PodReport::Nothing("no answer within 10 s".to_owned())
         } else {
-            Said::Status(Box::new(status(member, members)), "status: ok\n".to_owned())
+            PodReport::Status(Box::new(status(member, members)), "status: ok\n".to_owned())
         },
     });
     each.collect()
 }
 
 /// Changes what a member answers.
-pub(crate) fn edit(answers: &mut [Answer], member: u8, edit: impl FnOnce(&mut RaftStatus)) {
-    let Said::Status(status, _) = &mut answers[usize::from(member) - 1].said else { panic!("member {member} says nothing") };
+pub(crate) fn edit(answers: &mut [StatusResponse], member: u8, edit: impl FnOnce(&mut RaftStatus)) {
+    let PodReport::Status(status, _) = &mut answers[usize::from(member) - 1].said else { panic!("member {member} says nothing") };
     edit(status);
 }
 
-pub(crate) fn raft(members: &[Is]) -> Raft {
+pub(crate) fn raft(members: &[MemberFixture]) -> Raft {
     Raft::of(Database::Northbound, &answers(members))
 }
 
-fn status(member: u8, members: &[Is]) -> RaftStatus {
+fn status(member: u8, members: &[MemberFixture]) -> RaftStatus {
     let is = members[usize::from(member) - 1];
-    let leader = (1..).zip(members).find(|(_, is)| **is == Is::Leading).map(|(member, _)| member);
-    let leads = is == Is::Leading;
+    let leader = (1..).zip(members).find(|(_, is)| **is == MemberFixture::Leading).map(|(member, _)| member);
+    let leads = is == MemberFixture::Leading;
     let (role, known) = match (is, leader) {
-        (Is::Leading, _) => (Role::Leader, Who::Oneself),
-        (Is::Following | Is::Lagging(_), Some(leader)) => (Role::Follower, Who::Other(short(leader))),
-        (Is::Seeking | Is::Cut, _) => (Role::Candidate, Who::Unknown),
-        (_, _) => (Role::Follower, Who::Unknown),
+        (MemberFixture::Leading, _) => (Role::Leader, ServerRef::Oneself),
+        (MemberFixture::Following | MemberFixture::Lagging(_), Some(leader)) => (Role::Follower, ServerRef::Other(short(leader))),
+        (MemberFixture::Seeking | MemberFixture::Cut, _) => (Role::Candidate, ServerRef::Unknown),
+        (_, _) => (Role::Follower, ServerRef::Unknown),
     };
     RaftStatus {
         database: "OVN_Northbound".to_owned(),
-        cluster: Some(if is == Is::Foreign { OTHER } else { CLUSTER }),
+        cluster: Some(if is == MemberFixture::Foreign { OTHER } else { CLUSTER }),
         server: id(member),
         address: raft_address(member),
         membership: membership(is),
         changes: Vec::new(),
         role,
-        term: if matches!(is, Is::Seeking | Is::Cut) { 6 } else { 5 },
+        term: if matches!(is, MemberFixture::Seeking | MemberFixture::Cut) { 6 } else { 5 },
         leader: known,
-        vote: Who::Unknown,
+        vote: ServerRef::Unknown,
         election: None,
         election_timer: Duration::from_secs(5),
         election_timer_next: None,
         log: (2, 10_001),
         not_committed: 0,
         not_applied: 0,
-        connections: others(member, members).map(|other| Connection { server: short(other), outgoing: true, up: true }).collect(),
+        connections: others(member, members)
+            .map(|other| RaftConnection { server: short(other), outgoing: true, up: true })
+            .collect(),
         disconnections: 0,
         servers: (1..).zip(members).map(|(other, is)| server(other, *is, other == member, leads)).collect(),
     }
 }
 
-fn membership(is: Is) -> Membership {
+fn membership(is: MemberFixture) -> Membership {
     match is {
-        Is::Cut => Membership::Disconnected,
-        Is::Leaving => Membership::Leaving,
-        Is::Leading | Is::Following | Is::Lagging(_) | Is::Seeking | Is::Silent | Is::Foreign => Membership::Member,
+        MemberFixture::Cut => Membership::Disconnected,
+        MemberFixture::Leaving => Membership::Leaving,
+        MemberFixture::Leading
+        | MemberFixture::Following
+        | MemberFixture::Lagging(_)
+        | MemberFixture::Seeking
+        | MemberFixture::Silent
+        | MemberFixture::Foreign => Membership::Member,
     }
 }
 
-fn others(member: u8, members: &[Is]) -> impl Iterator<Item = u8> {
-    let heard = |is: &Is| !matches!(is, Is::Silent | Is::Cut | Is::Foreign);
+fn others(member: u8, members: &[MemberFixture]) -> impl Iterator<Item = u8> {
+    let heard = |is: &MemberFixture| !matches!(is, MemberFixture::Silent | MemberFixture::Cut | MemberFixture::Foreign);
     (1..).zip(members).filter(move |(other, is)| *other != member && heard(is)).map(|(other, _)| other)
 }
 
-fn server(other: u8, is: Is, oneself: bool, by_leader: bool) -> Server {
-    let behind = if let Is::Lagging(behind) = is { behind } else { 0 };
-    let heard = if matches!(is, Is::Silent | Is::Cut | Is::Foreign) { 60_000 } else { 80 };
-    Server {
+fn server(other: u8, is: MemberFixture, oneself: bool, by_leader: bool) -> RaftPeer {
+    let behind = if let MemberFixture::Lagging(behind) = is { behind } else { 0 };
+    let heard = if matches!(is, MemberFixture::Silent | MemberFixture::Cut | MemberFixture::Foreign) { 60_000 } else { 80 };
+    RaftPeer {
         id: short(other),
         address: raft_address(other),
         oneself,

@@ -8,14 +8,14 @@ use std::net::IpAddr;
 
 use windlass_engine::ActivityError;
 
-use super::{Raft, Server, Standing, Trouble, TroubleKind};
+use super::{Raft, RaftMember, RaftMemberState, RaftProblem, RaftProblemKind};
 
 /// Servers that are further behind than this many entries don't count as alive: what needs their vote would wait for them.
-pub(super) const MOST_BEHIND: u64 = 100;
+pub(super) const MAX_BEHIND: u64 = 100;
 
 /// Something that can cost a raft a voter.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Act {
+pub enum DisruptiveAction {
     /// Takes a member out of the raft for ever.
     Kick {
         /// Its address.
@@ -51,30 +51,30 @@ pub struct Evidence {
 
 /// Why an act may not be done now.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Refusal {
-    act: Act,
+pub struct QuorumRefusal {
+    act: DisruptiveAction,
     database: super::Database,
     why: Vec<String>,
     seen: String,
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for QuorumRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { act, database, why, seen } = self;
         write!(f, "it is not safe to {act} ({database} database): {}; seen: {seen}", why.join("; "))
     }
 }
 
-impl std::error::Error for Refusal {}
+impl std::error::Error for QuorumRefusal {}
 
-impl From<Refusal> for ActivityError {
+impl From<QuorumRefusal> for ActivityError {
     /// Nothing was done, and what stands in the way may pass; if it does not, the attempts end and a person is asked.
-    fn from(refusal: Refusal) -> Self {
+    fn from(refusal: QuorumRefusal) -> Self {
         Self::transient("quorum-guard", refusal.to_string())
     }
 }
 
-impl fmt::Display for Act {
+impl fmt::Display for DisruptiveAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Kick { address } => write!(f, "remove {address}"),
@@ -89,8 +89,8 @@ impl fmt::Display for Act {
 /// Whether an act may be done to a raft as it is now; to be asked for each database, on a look that is seconds old.
 ///
 /// # Errors
-/// [`Refusal`] with everything that stands in the way.
-pub fn allow(raft: &Raft, act: Act) -> Result<Evidence, Refusal> {
+/// [`QuorumRefusal`] with everything that stands in the way.
+pub fn allow(raft: &Raft, act: DisruptiveAction) -> Result<Evidence, QuorumRefusal> {
     let mut why: Vec<String> = Vec::new();
     if raft.cluster.is_none() {
         why.push("no member reports the cluster ID".to_owned());
@@ -100,15 +100,15 @@ pub fn allow(raft: &Raft, act: Act) -> Result<Evidence, Refusal> {
     }
     why.extend(raft.troubles.iter().filter(|trouble| !tolerates(raft, act, trouble)).map(ToString::to_string));
     let stops_writes = match act {
-        Act::Kick { address } => kick(raft, address, &mut why),
-        Act::RestartOne { address } => restart_one(raft, address, &mut why),
-        Act::RestartAll => restart_all(raft, &mut why),
-        Act::Delete { address } | Act::MoveDirectory { address } => no_member(raft, address, &mut why),
+        DisruptiveAction::Kick { address } => kick(raft, address, &mut why),
+        DisruptiveAction::RestartOne { address } => restart_one(raft, address, &mut why),
+        DisruptiveAction::RestartAll => restart_all(raft, &mut why),
+        DisruptiveAction::Delete { address } | DisruptiveAction::MoveDirectory { address } => no_member(raft, address, &mut why),
     };
     if why.is_empty() {
-        return Ok(Evidence { text: raft.in_words(), stops_writes });
+        return Ok(Evidence { text: raft.describe(), stops_writes });
     }
-    Err(Refusal { act, database: raft.database, why, seen: raft.in_words() })
+    Err(QuorumRefusal { act, database: raft.database, why, seen: raft.describe() })
 }
 
 /// Voters that are enough to decide.
@@ -117,22 +117,22 @@ pub(super) fn quorum(voters: usize) -> usize {
 }
 
 /// Alive and caught up: its vote can be counted on.
-pub(super) fn counts(server: &Server) -> bool {
-    server.is_live() && server.behind.is_none_or(|behind| behind <= MOST_BEHIND)
+pub(super) fn counts(server: &RaftMember) -> bool {
+    server.is_live() && server.behind.is_none_or(|behind| behind <= MAX_BEHIND)
 }
 
-fn tolerates(raft: &Raft, act: Act, trouble: &Trouble) -> bool {
+fn tolerates(raft: &Raft, act: DisruptiveAction, trouble: &RaftProblem) -> bool {
     match act {
         // What goes away may be broken in any way, but while members change nothing else may.
-        Act::Kick { address } => trouble.kind != TroubleKind::Changing && trouble.is_only_about(&[address]),
-        Act::Delete { address } | Act::MoveDirectory { address } => trouble.is_only_about(&[address]),
+        DisruptiveAction::Kick { address } => trouble.kind != RaftProblemKind::Changing && trouble.is_only_about(&[address]),
+        DisruptiveAction::Delete { address } | DisruptiveAction::MoveDirectory { address } => trouble.is_only_about(&[address]),
         // A server without a vote has nothing to lose, and what restarts may be broken itself; one that founded another cluster, or
         // is coming in, has to be seen to first.
-        Act::RestartOne { .. } | Act::RestartAll => {
-            let itself = |at: IpAddr| matches!(act, Act::RestartOne { address } if address == at);
+        DisruptiveAction::RestartOne { .. } | DisruptiveAction::RestartAll => {
+            let itself = |at: IpAddr| matches!(act, DisruptiveAction::RestartOne { address } if address == at);
             let voter = |at: IpAddr| raft.voters().any(|server| server.address == at);
             let spared = !trouble.concerns.is_empty() && trouble.concerns.iter().all(|at| itself(*at) || !voter(*at));
-            spared && matches!(trouble.kind, TroubleKind::Amiss | TroubleKind::Disagree)
+            spared && matches!(trouble.kind, RaftProblemKind::Amiss | RaftProblemKind::Disagree)
         }
     }
 }
@@ -160,7 +160,7 @@ fn kick(raft: &Raft, address: IpAddr, why: &mut Vec<String>) -> bool {
         why.push(format!("{live} of {after} members would be alive and caught up afterwards, but {} are needed", quorum(after)));
     }
     let leaving = raft.voters().find(|server| server.address == address);
-    if leaving.is_some_and(|server| server.standing == Standing::Leaving) {
+    if leaving.is_some_and(|server| server.standing == RaftMemberState::Leaving) {
         why.push(format!("{address} is leaving on its own"));
     }
     false

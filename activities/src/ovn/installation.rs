@@ -9,8 +9,8 @@ use windlass_cluster::{Cluster, Query};
 use windlass_engine::ActivityError;
 
 use super::directory::DatabaseDirectory;
-use super::look::CENTRAL;
-use super::{NAMESPACE, Placement, list};
+use super::observe::CENTRAL;
+use super::{MemberPlacement, NAMESPACE, list};
 
 /// The namespace of Kube-OVN.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -116,7 +116,7 @@ pub struct Installation {
     /// Node selector and required node affinity, as text.
     pub selector: String,
     /// How this change keeps the pods on the members' nodes.
-    pub placement: Placement,
+    pub placement: MemberPlacement,
     /// What made the Deployment.
     pub installer: Installer,
 }

@@ -8,15 +8,15 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
-use windlass_cluster::exec::Purpose;
+use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::views::Node;
 use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind, OutcomeCheck};
 
-use super::guard::{self, Act, counts};
-use super::look::{LOOKS, PAUSE, deployment, exec, look_at};
-use super::placement::{self, Placement};
-use super::{Database, OvnNamespace, Raft, Server, TroubleKind};
+use super::guard::{self, DisruptiveAction, counts};
+use super::observe::{PAUSE, POLLS, deployment, exec, look_at};
+use super::placement::{self, MemberPlacement};
+use super::{Database, OvnNamespace, Raft, RaftMember, RaftProblemKind};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::rbac::READ_CENTRAL;
 use crate::rbac::Permission;
@@ -25,8 +25,8 @@ use crate::text::requests::ASSUMED;
 mod judge;
 mod reply;
 
-use judge::{Settled, Settling};
-use reply::Reply;
+use judge::{KickOutcome, KickTracker};
+use reply::KickReply;
 
 /// Takes one server out of a database's raft.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -48,7 +48,7 @@ pub struct KickServer {
     pub namespace: OvnNamespace,
     /// How the pods will be kept off its node afterwards.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
-    pub placement: Placement,
+    pub placement: MemberPlacement,
 }
 
 /// That a server was told to go.
@@ -85,29 +85,29 @@ impl Activity for KickServer {
             self.check_placement(cx.world()).await?;
         }
         let order = match self.next(&cx).await? {
-            Next::Gone(evidence) => return Ok(ServerKicked { evidence }),
-            Next::Kick(order) => order,
+            KickDecision::Gone(evidence) => return Ok(ServerKicked { evidence }),
+            KickDecision::Kick(order) => order,
         };
         let words = self.words(&order.server);
-        let ended = cx.world().exec(&exec(&self.namespace, &order.pod, &words, Purpose::Act)).await;
+        let ended = cx.world().exec(&exec(&self.namespace, &order.pod, &words, CommandEffect::Write)).await;
         let said = match ended {
             // The pod was replaced since the look: nothing was sent.
             Err(error) if error.is_not_found() => return Err(ActivityError::transient("pod-gone", error.to_string())),
             ended => reply::read(&ended?),
         };
         let said = match said {
-            Reply::Under(said) => said,
-            Reply::NotDone(said) => return Err(ActivityError::transient("kick-not-done", order.answered(&said))),
-            Reply::Refused(said) => return Err(ActivityError::permanent("kick-refused", order.answered(&said))),
-            Reply::Unclear(said) => return Err(ActivityError::unknown("kick-unclear", order.answered(&said))),
+            KickReply::Under(said) => said,
+            KickReply::NotDone(said) => return Err(ActivityError::transient("kick-not-done", order.answered(&said))),
+            KickReply::Refused(said) => return Err(ActivityError::permanent("kick-refused", order.answered(&said))),
+            KickReply::Unclear(said) => return Err(ActivityError::unknown("kick-unclear", order.answered(&said))),
         };
         match self.settle(&cx).await {
-            Ok(Settled::Gone(seen)) => Ok(ServerKicked { evidence: format!("{}; {seen}", order.answered(&said)) }),
-            Ok(Settled::Still(seen)) => {
+            Ok(KickOutcome::Gone(seen)) => Ok(ServerKicked { evidence: format!("{}; {seen}", order.answered(&said)) }),
+            Ok(KickOutcome::Still(seen)) => {
                 let lost = format!("{}, and the removal was lost: {seen}", order.answered(&said));
                 Err(ActivityError::transient("removal-lost", lost))
             }
-            Ok(Settled::NotYet(seen)) => {
+            Ok(KickOutcome::NotYet(seen)) => {
                 Err(ActivityError::unknown("kick-unsettled", format!("{}; {seen}", order.answered(&said))))
             }
             Err(error) => Err(ActivityError::unknown("kick-unseen", format!("{}; {error}", order.answered(&said)))),
@@ -116,9 +116,11 @@ impl Activity for KickServer {
 
     async fn check_outcome(&self, cx: ActivityContext<Cluster>) -> Result<OutcomeCheck<ServerKicked>, ActivityError> {
         Ok(match self.settle(&cx).await? {
-            Settled::Gone(evidence) => OutcomeCheck::Happened { output: ServerKicked { evidence: evidence.clone() }, evidence },
-            Settled::Still(seen) => OutcomeCheck::DidNotHappen(seen),
-            Settled::NotYet(seen) => OutcomeCheck::CannotTell(seen),
+            KickOutcome::Gone(evidence) => {
+                OutcomeCheck::Happened { output: ServerKicked { evidence: evidence.clone() }, evidence }
+            }
+            KickOutcome::Still(seen) => OutcomeCheck::DidNotHappen(seen),
+            KickOutcome::NotYet(seen) => OutcomeCheck::CannotTell(seen),
         })
     }
 }
@@ -138,23 +140,23 @@ impl ClusterActivity for KickServer {
 
 /// What is to be done by what a look shows.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Next {
+enum KickDecision {
     /// It is out already; how that shows.
     Gone(String),
     /// The order may be given.
-    Kick(Order),
+    Kick(KickRequest),
 }
 
 /// An order to take a server out.
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct Order {
+struct KickRequest {
     /// The pod that it is given in.
     pod: String,
     /// The full id of the server that shall go, or its exact raft address if the id was never told.
     server: String,
 }
 
-impl Order {
+impl KickRequest {
     fn answered(&self, said: &str) -> String {
         format!("told to remove {}, pod {} said {said:?}", self.server, self.pod)
     }
@@ -175,8 +177,8 @@ impl KickServer {
     }
 
     /// Looks until the guard agrees, or its no has stayed.
-    async fn next(&self, cx: &ActivityContext<Cluster>) -> Result<Next, ActivityError> {
-        for _ in 1..LOOKS {
+    async fn next(&self, cx: &ActivityContext<Cluster>) -> Result<KickDecision, ActivityError> {
+        for _ in 1..POLLS {
             match self.decide(&look_at(cx.world(), &self.namespace, self.database, Some(self.cluster)).await?) {
                 Err(error) if error.kind == FailureKind::Transient => cx.progress(error.message),
                 decided => return decided,
@@ -187,8 +189,8 @@ impl KickServer {
     }
 
     /// What to do by what a look shows: nothing, an order, or an error that says what does not fit.
-    fn decide(&self, raft: &Raft) -> Result<Next, ActivityError> {
-        let foreign = raft.troubles.iter().find(|trouble| trouble.kind == TroubleKind::Foreign);
+    fn decide(&self, raft: &Raft) -> Result<KickDecision, ActivityError> {
+        let foreign = raft.troubles.iter().find(|trouble| trouble.kind == RaftProblemKind::Foreign);
         if let (None, Some(foreign)) = (raft.voters().next(), foreign) {
             let text = format!("the {} database is no longer cluster {}: {foreign}; plan again", self.database, self.cluster);
             return Err(ActivityError::permanent("other-cluster", text));
@@ -204,32 +206,32 @@ impl KickServer {
             let (was, is) = (self.pinned(), target.id.map_or_else(|| target.short.clone(), |id| id.to_string()));
             return Err(self.drifted(&format!("the server at {} was {was} and is now {is}", self.address)));
         }
-        guard::allow(raft, Act::Kick { address: self.address })?;
-        let teller = |server: &&Server| server.address != self.address && counts(server) && server.pod.is_some();
+        guard::allow(raft, DisruptiveAction::Kick { address: self.address })?;
+        let teller = |server: &&RaftMember| server.address != self.address && counts(server) && server.pod.is_some();
         // The leader if it may, else the follower that is furthest.
         let teller = raft.voters().filter(teller).min_by_key(|server| (server.address != leader, server.behind, server.address));
         let Some(pod) = teller.and_then(|server| server.pod.clone()) else { return Err(self.refused(raft)) };
         let id = target.id.or(self.id).map(|id| id.to_string());
-        Ok(Next::Kick(Order { pod, server: id.unwrap_or_else(|| target.raft_address.clone()) }))
+        Ok(KickDecision::Kick(KickRequest { pod, server: id.unwrap_or_else(|| target.raft_address.clone()) }))
     }
 
     /// The server is listed no more: out of itself or by an earlier order.
-    fn without(&self, raft: &Raft) -> Result<Next, ActivityError> {
+    fn without(&self, raft: &Raft) -> Result<KickDecision, ActivityError> {
         let rest: Vec<IpAddr> = sorted(&self.voters).into_iter().filter(|voter| *voter != self.address).collect();
         let voters = addresses(raft.voters());
         if voters != rest {
             return Err(self.drifted(&format!("its members should be {}, and are {}", join(&rest), join(&voters))));
         }
         match judge::judge(self, raft) {
-            Settled::Gone(seen) => Ok(Next::Gone(format!("it was removed before anything was sent: {seen}"))),
-            Settled::Still(seen) | Settled::NotYet(seen) => Err(ActivityError::transient("kick-unsettled", seen)),
+            KickOutcome::Gone(seen) => Ok(KickDecision::Gone(format!("it was removed before anything was sent: {seen}"))),
+            KickOutcome::Still(seen) | KickOutcome::NotYet(seen) => Err(ActivityError::transient("kick-unsettled", seen)),
         }
     }
 
     fn refused(&self, raft: &Raft) -> ActivityError {
-        match guard::allow(raft, Act::Kick { address: self.address }) {
+        match guard::allow(raft, DisruptiveAction::Kick { address: self.address }) {
             Err(refusal) => refusal.into(),
-            Ok(_) => ActivityError::transient("nobody-to-tell", format!("no live member answers; seen: {}", raft.in_words())),
+            Ok(_) => ActivityError::transient("nobody-to-tell", format!("no live member answers; seen: {}", raft.describe())),
         }
     }
 
@@ -242,8 +244,8 @@ impl KickServer {
     }
 
     /// Looks until it is clear what became of an order, for a bounded time.
-    async fn settle(&self, cx: &ActivityContext<Cluster>) -> Result<Settled, ActivityError> {
-        let mut settling = Settling::begun(cx.now());
+    async fn settle(&self, cx: &ActivityContext<Cluster>) -> Result<KickOutcome, ActivityError> {
+        let mut settling = KickTracker::begun(cx.now());
         loop {
             let looked = look_at(cx.world(), &self.namespace, self.database, Some(self.cluster)).await;
             let settled = match looked {
@@ -260,7 +262,7 @@ impl KickServer {
     }
 }
 
-fn addresses<'a>(servers: impl Iterator<Item = &'a Server>) -> Vec<IpAddr> {
+fn addresses<'a>(servers: impl Iterator<Item = &'a RaftMember>) -> Vec<IpAddr> {
     sorted(&servers.map(|server| server.address).collect::<Vec<_>>())
 }
 

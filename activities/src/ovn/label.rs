@@ -146,7 +146,7 @@ impl LabelNode {
 #[cfg(test)]
 mod tests {
     use http::Method;
-    use windlass_cluster::testing::{Fault, NODES, Server, attempt};
+    use windlass_cluster::testing::{FakeApiServer, Fault, NODES, attempt};
     use windlass_engine::FailureKind;
 
     use super::*;
@@ -155,7 +155,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_node_is_labelled_once_whatever_reply_is_lost() {
         for fault in [Fault::ResetBefore, Fault::ResetAfter, Fault::Code(504)] {
-            let server = Server::healthy();
+            let server = FakeApiServer::healthy();
             let cluster = server.cluster().await;
             let label = |central| LabelNode { node: "worker-0".into(), central, label: NodeLabel::default() };
             for (central, expect) in [(true, json!("master")), (false, Value::Null)] {
@@ -175,7 +175,7 @@ mod tests {
     /// Seen to fail with: another value of the label taken for ours.
     #[tokio::test(start_paused = true)]
     async fn a_node_that_is_gone_has_no_label_and_gets_none() {
-        let server = Server::healthy();
+        let server = FakeApiServer::healthy();
         server.edit(NODES, "worker-0", |node| node["metadata"]["labels"][ROLE.0] = json!("edge"));
         let cluster = server.cluster().await;
         let label = async |node: &str, central| {

@@ -10,8 +10,8 @@ use windlass_cluster::Cluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind, Timestamp};
 
 use super::guard::counts;
-use super::look::{PAUSE, look_at};
-use super::{Database, OvnNamespace, Raft, Trouble, TroubleKind};
+use super::observe::{PAUSE, look_at};
+use super::{Database, OvnNamespace, Raft, RaftProblem, RaftProblemKind};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::rbac::READ_CENTRAL;
 use crate::rbac::Permission;
@@ -65,14 +65,14 @@ impl Activity for AwaitMembers {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MembersAgree, ActivityError> {
         let begun = cx.now();
-        let mut watch = Watch::default();
+        let mut watch = MembershipTracker::default();
         loop {
             let looked = look_at(cx.world(), &self.namespace, self.database, Some(self.cluster)).await;
             let not_yet = match looked {
                 Ok(raft) => match watch.take(&self, &raft, cx.now()) {
-                    Verdict::Met(evidence) => return Ok(MembersAgree { evidence }),
-                    Verdict::Failed(error) => return Err(error),
-                    Verdict::NotYet(why) => why,
+                    MembershipVerdict::Met(evidence) => return Ok(MembersAgree { evidence }),
+                    MembershipVerdict::Failed(error) => return Err(error),
+                    MembershipVerdict::NotYet(why) => why,
                 },
                 Err(error) if error.kind == FailureKind::Transient => watch.miss(&error),
                 Err(error) => return Err(error),
@@ -101,7 +101,7 @@ impl ClusterActivity for AwaitMembers {
 
 /// The look at one moment, judged.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Verdict {
+enum MembershipVerdict {
     Met(String),
     NotYet(String),
     Failed(ActivityError),
@@ -109,13 +109,13 @@ enum Verdict {
 
 /// What a row of looks shows.
 #[derive(Default)]
-struct Watch {
+struct MembershipTracker {
     met: u32,
     leaderless_since: Option<Timestamp>,
 }
 
-impl Watch {
-    fn take(&mut self, wait: &AwaitMembers, raft: &Raft, now: Timestamp) -> Verdict {
+impl MembershipTracker {
+    fn take(&mut self, wait: &AwaitMembers, raft: &Raft, now: Timestamp) -> MembershipVerdict {
         let verdict = self.weigh(judge(wait, raft));
         if raft.leader.is_some() {
             self.leaderless_since = None;
@@ -124,14 +124,14 @@ impl Watch {
         let since = *self.leaderless_since.get_or_insert(now);
         let (lost, timer) = (now.since(since), Duration::from_millis(raft.election_timer_ms));
         match verdict {
-            Verdict::NotYet(ref why) if lost > timer * TIMERS => Verdict::NotYet(format!(
+            MembershipVerdict::NotYet(ref why) if lost > timer * TIMERS => MembershipVerdict::NotYet(format!(
                 "the {} database has had no leader for {} s, more than {TIMERS} election timers ({} ms): elections fail, or too \
                  few members are alive; check the members' logs and disks; {why}",
                 wait.database,
                 lost.as_secs(),
                 timer.as_millis(),
             )),
-            Verdict::Met(_) | Verdict::NotYet(_) | Verdict::Failed(_) => verdict,
+            MembershipVerdict::Met(_) | MembershipVerdict::NotYet(_) | MembershipVerdict::Failed(_) => verdict,
         }
     }
 
@@ -140,25 +140,26 @@ impl Watch {
         format!("the cluster can't be reached: {error}")
     }
 
-    fn weigh(&mut self, verdict: Verdict) -> Verdict {
-        let Verdict::Met(evidence) = verdict else {
+    fn weigh(&mut self, verdict: MembershipVerdict) -> MembershipVerdict {
+        let MembershipVerdict::Met(evidence) = verdict else {
             self.met = 0;
             return verdict;
         };
         self.met += 1;
         if self.met < SAMPLES {
-            Verdict::NotYet(format!("the members agree, checking once more: {evidence}"))
+            MembershipVerdict::NotYet(format!("the members agree, checking once more: {evidence}"))
         } else {
-            Verdict::Met(evidence)
+            MembershipVerdict::Met(evidence)
         }
     }
 }
 
-fn judge(wait: &AwaitMembers, raft: &Raft) -> Verdict {
-    let strange =
-        |trouble: &&Trouble| trouble.kind == TroubleKind::Foreign && trouble.concerns.iter().any(|at| wait.members.contains(at));
+fn judge(wait: &AwaitMembers, raft: &Raft) -> MembershipVerdict {
+    let strange = |trouble: &&RaftProblem| {
+        trouble.kind == RaftProblemKind::Foreign && trouble.concerns.iter().any(|at| wait.members.contains(at))
+    };
     if let Some(trouble) = raft.troubles.iter().find(strange) {
-        return Verdict::Failed(wait.foreign(trouble));
+        return MembershipVerdict::Failed(wait.foreign(trouble));
     }
     let mut why = Vec::new();
     let members: BTreeSet<IpAddr> = wait.members.iter().copied().collect();
@@ -173,17 +174,18 @@ fn judge(wait: &AwaitMembers, raft: &Raft) -> Verdict {
         why.push(format!("still a member, or again: {}", names(more)));
     }
     // What troubles a server that is no member and shall be none is no concern of the others; nor is its pod, which restarts.
-    let elsewhere = |trouble: &Trouble| !trouble.concerns.is_empty() && !trouble.concerns.iter().any(|at| members.contains(at));
-    let tolerated = |trouble: &&Trouble| trouble.kind != TroubleKind::Changing && elsewhere(trouble);
+    let elsewhere =
+        |trouble: &RaftProblem| !trouble.concerns.is_empty() && !trouble.concerns.iter().any(|at| members.contains(at));
+    let tolerated = |trouble: &&RaftProblem| trouble.kind != RaftProblemKind::Changing && elsewhere(trouble);
     why.extend(raft.troubles.iter().filter(|trouble| !tolerated(trouble)).map(ToString::to_string));
     if why.is_empty() && raft.leader.is_some() && raft.voters().all(counts) {
-        return Verdict::Met(raft.in_words());
+        return MembershipVerdict::Met(raft.describe());
     }
-    Verdict::NotYet(format!("{} (seen: {})", why.join("; "), raft.in_words()))
+    MembershipVerdict::NotYet(format!("{} (seen: {})", why.join("; "), raft.describe()))
 }
 
 impl AwaitMembers {
-    fn foreign(&self, trouble: &Trouble) -> ActivityError {
+    fn foreign(&self, trouble: &RaftProblem) -> ActivityError {
         let namespace = &self.namespace;
         let text = format!(
             "{trouble}, and the {} database is cluster {}. Clients that reach it see an empty network: remove its address from \

@@ -15,9 +15,9 @@ mod guard;
 mod installation;
 pub mod kick;
 pub mod label;
-mod look;
 pub mod members;
 pub mod monitor;
+mod observe;
 mod placement;
 mod raft;
 mod rbac;
@@ -28,12 +28,14 @@ mod template;
 use std::net::IpAddr;
 
 pub use database::Database;
-pub use facts::{Central, CentralNode, CentralPod, Raft, Server, Standing, Trouble, TroubleKind};
-pub use guard::{Act, Evidence, Refusal, allow};
+pub use facts::{Central, CentralNode, CentralPod, Raft, RaftMember, RaftMemberState, RaftProblem, RaftProblemKind};
+pub use guard::{DisruptiveAction, Evidence, QuorumRefusal, allow};
 pub use installation::{Installation, Installer, OvnNamespace};
-pub use placement::Placement;
+pub use placement::MemberPlacement;
 pub use rbac::in_namespace;
-pub use status::{Change, Connection, Election, Membership, Phase, RaftStatus, Role, StatusError, Who};
+pub use status::{
+    ChangePhase, Election, Membership, PendingMemberChange, RaftConnection, RaftStatus, Role, ServerRef, StatusError,
+};
 
 /// The default namespace of Kube-OVN.
 pub const NAMESPACE: &str = "kube-system";

@@ -17,7 +17,7 @@ const PLATFORM: [&str; 2] = ["kubernetes.io/os", "kubernetes.io/arch"];
 /// How a change makes the eligible nodes follow the members.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Placement {
+pub enum MemberPlacement {
     /// This label of Kube-OVN's decides; it is added and removed.
     Label(NodeLabel),
     /// Other labels decide, and already select the members as they will be.
@@ -26,13 +26,13 @@ pub enum Placement {
     Switch(NodeLabel),
 }
 
-impl Default for Placement {
+impl Default for MemberPlacement {
     fn default() -> Self {
         Self::Label(NodeLabel::default())
     }
 }
 
-impl Placement {
+impl MemberPlacement {
     /// The least invasive way to take the members through these stages.
     pub(super) fn choose(pod: &PodSpec, nodes: &[Node], joining: Option<&Node>, stages: &[Vec<IpAddr>]) -> Self {
         let admits = |label: &NodeLabel| joining.is_none_or(|node| selects(pod, &label.applied(node, true)));

@@ -1,8 +1,8 @@
 //! One raft out of what each of its servers says. Where they differ, where one is missing, where something is under way, a trouble
 //! says so; nothing is guessed.
 
-mod standing;
-mod troubles;
+mod member_state;
+mod problems;
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -10,12 +10,12 @@ use std::net::{IpAddr, SocketAddr};
 use uuid::Uuid;
 
 use super::guard::quorum;
-use super::status::{self, Membership, RaftStatus, Role, Who};
-use super::{Database, Raft, Server, Standing, Trouble, TroubleKind};
+use super::status::{self, Membership, RaftStatus, Role, ServerRef};
+use super::{Database, Raft, RaftMember, RaftMemberState, RaftProblem, RaftProblemKind};
 
 /// What came of asking one pod about one database.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Answer {
+pub(crate) struct StatusResponse {
     /// The pod.
     pub(crate) pod: String,
     /// The address of its node, if it is on one.
@@ -23,12 +23,12 @@ pub(crate) struct Answer {
     /// Whether its containers run.
     pub(crate) runs: bool,
     /// What it said.
-    pub(crate) said: Said,
+    pub(crate) said: PodReport,
 }
 
 /// What a pod said of a database.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Said {
+pub(crate) enum PodReport {
     /// The raft's status, and that of the storage.
     Status(Box<RaftStatus>, String),
     /// That it does not serve the database: a server that was taken out closes it.
@@ -39,7 +39,7 @@ pub(crate) enum Said {
 
 /// What one server says, with where it says so.
 #[derive(Clone, Copy)]
-struct View<'a> {
+struct RaftView<'a> {
     pod: &'a str,
     node: Option<IpAddr>,
     address: IpAddr,
@@ -48,26 +48,26 @@ struct View<'a> {
 }
 
 /// The answers, sorted by what they are.
-struct Views<'a> {
+struct RaftViews<'a> {
     /// Servers of the cluster, those that ask to be taken in among them.
-    own: Vec<View<'a>>,
+    own: Vec<RaftView<'a>>,
     /// Servers of other clusters.
-    foreign: Vec<View<'a>>,
+    foreign: Vec<RaftView<'a>>,
     /// Pods that told nothing of use, and why.
-    mute: Vec<(&'a Answer, String)>,
+    mute: Vec<(&'a StatusResponse, String)>,
     cluster: Option<Uuid>,
 }
 
 impl Raft {
     /// Brings the answers of all pods together.
     #[cfg(test)]
-    pub(crate) fn of(database: Database, answers: &[Answer]) -> Self {
+    pub(crate) fn of(database: Database, answers: &[StatusResponse]) -> Self {
         Self::of_cluster(database, None, answers)
     }
 
     /// As [`Raft::of`], with the cluster that is known to be the right one, if it is known.
-    pub(crate) fn of_cluster(database: Database, known: Option<Uuid>, answers: &[Answer]) -> Self {
-        let views = Views::sort(database, known, answers);
+    pub(crate) fn of_cluster(database: Database, known: Option<Uuid>, answers: &[StatusResponse]) -> Self {
+        let views = RaftViews::sort(database, known, answers);
         let leader = views.leader();
         let mut raft = Self {
             database,
@@ -86,54 +86,54 @@ impl Raft {
     }
 }
 
-impl<'a> Views<'a> {
-    fn sort(database: Database, known: Option<Uuid>, answers: &'a [Answer]) -> Self {
+impl<'a> RaftViews<'a> {
+    fn sort(database: Database, known: Option<Uuid>, answers: &'a [StatusResponse]) -> Self {
         let mut views = Vec::new();
         let mut mute = Vec::new();
         for answer in answers {
             match &answer.said {
-                Said::Nothing(why) => mute.push((answer, why.clone())),
-                Said::NotServed => mute.push((answer, NOT_SERVED.to_owned())),
-                Said::Status(status, _) if status.database != database.schema() => {
+                PodReport::Nothing(why) => mute.push((answer, why.clone())),
+                PodReport::NotServed => mute.push((answer, NOT_SERVED.to_owned())),
+                PodReport::Status(status, _) if status.database != database.schema() => {
                     mute.push((answer, format!("it answered for {} and not for {}", status.database, database.schema())));
                 }
-                Said::Status(status, storage) => match address_of(&status.address) {
+                PodReport::Status(status, storage) => match address_of(&status.address) {
                     Some(address) => {
-                        views.push(View { pod: &answer.pod, node: answer.address, address, status, storage });
+                        views.push(RaftView { pod: &answer.pod, node: answer.address, address, status, storage });
                     }
                     None => mute.push((answer, format!("its raft address {} is not valid", status.address))),
                 },
             }
         }
         let cluster = known.or_else(|| most_told(&views));
-        let own = |view: &View<'_>| view.status.cluster.is_none() || view.status.cluster == cluster;
+        let own = |view: &RaftView<'_>| view.status.cluster.is_none() || view.status.cluster == cluster;
         let (own, foreign) = views.into_iter().partition(own);
         Self { own, foreign, mute, cluster }
     }
 
     /// The server that says that it leads and that a majority of its members follow; two can't both have one.
-    fn leader(&self) -> Option<View<'a>> {
+    fn leader(&self) -> Option<RaftView<'a>> {
         let mut leading = self.claimants().filter(|claimant| self.followers(claimant) >= quorum(claimant.status.servers.len()));
         leading.next().filter(|_| leading.next().is_none()).copied()
     }
 
-    fn claimants(&self) -> impl Iterator<Item = &View<'a>> {
+    fn claimants(&self) -> impl Iterator<Item = &RaftView<'a>> {
         self.own.iter().filter(|view| view.status.role == Role::Leader && view.status.membership == Membership::Member)
     }
 
     /// How many of a leader's members say that they follow it in its term, itself among them.
-    fn followers(&self, leader: &View<'_>) -> usize {
+    fn followers(&self, leader: &RaftView<'_>) -> usize {
         leader.status.servers.iter().filter(|listed| self.own.iter().any(|view| view.is(listed) && view.follows(leader))).count()
     }
 
-    fn election_timer(&self, leader: Option<View<'_>>) -> u64 {
+    fn election_timer(&self, leader: Option<RaftView<'_>>) -> u64 {
         let longest = || self.own.iter().map(|view| view.status.election_timer).max();
         let timer = leader.map(|view| view.status.election_timer).or_else(longest).unwrap_or_default();
         u64::try_from(timer.as_millis()).unwrap_or(u64::MAX)
     }
 
     /// The members: the leader's list, or all lists together.
-    fn members(&self, leader: Option<View<'a>>) -> Vec<&'a status::Server> {
+    fn members(&self, leader: Option<RaftView<'a>>) -> Vec<&'a status::RaftPeer> {
         let lists = match leader {
             Some(leader) => vec![leader.status],
             None => self.own.iter().filter(|view| view.is_bound()).map(|view| view.status).collect(),
@@ -143,7 +143,7 @@ impl<'a> Views<'a> {
         all.filter(|server| seen.insert((server.address.as_str(), server.id.as_str()))).collect()
     }
 
-    fn add_voters(&self, leader: Option<View<'a>>, raft: &mut Raft) {
+    fn add_voters(&self, leader: Option<RaftView<'a>>, raft: &mut Raft) {
         for listed in self.members(leader) {
             let Some(address) = address_of(&listed.address) else {
                 // Without it the voters can't be counted: nobody may act on the rest.
@@ -159,7 +159,7 @@ impl<'a> Views<'a> {
             }
             let view = self.own.iter().find(|view| view.is(listed));
             let behind = leader.and_then(|leader| leader.behind(listed));
-            raft.servers.push(Server {
+            raft.servers.push(RaftMember {
                 address,
                 raft_address: listed.address.clone(),
                 id: view.map(|view| view.status.server),
@@ -173,11 +173,11 @@ impl<'a> Views<'a> {
     }
 
     /// Whoever answered and is no member.
-    fn add_others(&self, leader: Option<View<'a>>, raft: &mut Raft) {
+    fn add_others(&self, leader: Option<RaftView<'a>>, raft: &mut Raft) {
         let members = self.members(leader);
         let own = self.own.iter().filter(|view| !members.iter().any(|listed| view.is(listed)));
         for view in own.chain(&self.foreign) {
-            raft.servers.push(Server {
+            raft.servers.push(RaftMember {
                 address: view.address,
                 raft_address: view.status.address.clone(),
                 id: Some(view.status.server),
@@ -191,9 +191,9 @@ impl<'a> Views<'a> {
     }
 }
 
-impl View<'_> {
+impl RaftView<'_> {
     /// Whether it is the member that a list names.
-    fn is(&self, listed: &status::Server) -> bool {
+    fn is(&self, listed: &status::RaftPeer) -> bool {
         self.status.address == listed.address && self.is_called(&listed.id)
     }
 
@@ -207,29 +207,29 @@ impl View<'_> {
         !matches!(self.status.membership, Membership::Joining { .. } | Membership::Left)
     }
 
-    fn follows(&self, leader: &View<'_>) -> bool {
+    fn follows(&self, leader: &RaftView<'_>) -> bool {
         let chosen = match &self.status.leader {
-            Who::Oneself => self.status.server == leader.status.server,
-            Who::Other(short) => leader.is_called(short),
-            Who::Unknown => false,
+            ServerRef::Oneself => self.status.server == leader.status.server,
+            ServerRef::Other(short) => leader.is_called(short),
+            ServerRef::Unknown => false,
         };
         chosen && self.status.term == leader.status.term && self.status.membership == Membership::Member
     }
 
     /// How many entries a member is behind this leader.
-    fn behind(&self, member: &status::Server) -> Option<u64> {
+    fn behind(&self, member: &status::RaftPeer) -> Option<u64> {
         let (_, matched) = member.indexes?;
         Some(self.status.log.1.saturating_sub(1).saturating_sub(matched))
     }
 }
 
 impl Raft {
-    fn trouble(&mut self, kind: TroubleKind, concerns: impl IntoIterator<Item = IpAddr>, text: String) {
-        self.troubles.push(Trouble { kind, concerns: concerns.into_iter().collect(), text });
+    fn trouble(&mut self, kind: RaftProblemKind, concerns: impl IntoIterator<Item = IpAddr>, text: String) {
+        self.troubles.push(RaftProblem { kind, concerns: concerns.into_iter().collect(), text });
     }
 
     fn amiss(&mut self, concerns: impl IntoIterator<Item = IpAddr>, text: String) {
-        self.trouble(TroubleKind::Amiss, concerns, text);
+        self.trouble(RaftProblemKind::Amiss, concerns, text);
     }
 }
 
@@ -251,7 +251,7 @@ pub(super) fn address_of(raft: &str) -> Option<IpAddr> {
 }
 
 /// The cluster that most servers tell; none if two are told equally often, because nothing says which of them has the data.
-fn most_told(views: &[View<'_>]) -> Option<Uuid> {
+fn most_told(views: &[RaftView<'_>]) -> Option<Uuid> {
     let told: BTreeSet<Uuid> = views.iter().filter_map(|view| view.status.cluster).collect();
     let count = |id: Uuid| views.iter().filter(|view| view.status.cluster == Some(id)).count();
     let most = told.iter().map(|id| count(*id)).max()?;

@@ -4,7 +4,7 @@ use windlass_cluster::views::{Condition, ContainerStatus, DaemonSet, Deployment,
 
 /// How far a rollout is.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Progress {
+pub(super) enum WorkloadProgress {
     /// Every pod is one of the newest template, and available.
     Done,
     /// Not yet, and why.
@@ -14,40 +14,43 @@ pub(super) enum Progress {
 }
 
 /// Judges the rollout of a Deployment.
-pub(super) fn of_deployment(deployment: &Deployment) -> Progress {
+pub(super) fn of_deployment(deployment: &Deployment) -> WorkloadProgress {
     let (status, wished) = (&deployment.status, deployment.spec.replicas.unwrap_or(1));
     if deployment.generation() > status.observed_generation {
-        return Progress::Waiting("its change is not observed yet".to_owned());
+        return WorkloadProgress::Waiting("its change is not observed yet".to_owned());
     }
     let given_up = |condition: &&Condition| condition.kind == "Progressing" && condition.reason == "ProgressDeadlineExceeded";
     if let Some(condition) = status.conditions.iter().find(given_up) {
-        return Progress::Stuck(condition.explanation().to_owned());
+        return WorkloadProgress::Stuck(condition.explanation().to_owned());
     }
     if status.updated_replicas < wished {
-        return Progress::Waiting(format!("{} of {wished} pods are updated", status.updated_replicas));
+        return WorkloadProgress::Waiting(format!("{} of {wished} pods are updated", status.updated_replicas));
     }
     if status.replicas > status.updated_replicas {
-        return Progress::Waiting(format!("{} old pods are still there", status.replicas - status.updated_replicas));
+        return WorkloadProgress::Waiting(format!("{} old pods are still there", status.replicas - status.updated_replicas));
     }
     if status.available_replicas < status.updated_replicas {
-        return Progress::Waiting(format!("{} of {} new pods are available", status.available_replicas, status.updated_replicas));
+        return WorkloadProgress::Waiting(format!(
+            "{} of {} new pods are available",
+            status.available_replicas, status.updated_replicas
+        ));
     }
-    Progress::Done
+    WorkloadProgress::Done
 }
 
 /// Judges the rollout of a DaemonSet that replaces its pods itself.
-pub(super) fn of_daemon_set(set: &DaemonSet) -> Progress {
+pub(super) fn of_daemon_set(set: &DaemonSet) -> WorkloadProgress {
     let (status, wished) = (&set.status, set.status.desired_number_scheduled);
     if !is_observed(set) {
-        return Progress::Waiting("its change is not observed yet".to_owned());
+        return WorkloadProgress::Waiting("its change is not observed yet".to_owned());
     }
     if status.updated_number_scheduled < wished {
-        return Progress::Waiting(format!("{} of {wished} pods are updated", status.updated_number_scheduled));
+        return WorkloadProgress::Waiting(format!("{} of {wished} pods are updated", status.updated_number_scheduled));
     }
     if status.number_available < wished {
-        return Progress::Waiting(format!("{} of {wished} pods are available", status.number_available));
+        return WorkloadProgress::Waiting(format!("{} of {wished} pods are available", status.number_available));
     }
-    Progress::Done
+    WorkloadProgress::Done
 }
 
 /// Whether the controller has seen the newest wish.
@@ -105,11 +108,11 @@ mod tests {
 
     use super::*;
 
-    fn words(progress: &Progress) -> String {
+    fn words(progress: &WorkloadProgress) -> String {
         match progress {
-            Progress::Done => "done".to_owned(),
-            Progress::Waiting(why) => format!("waiting: {why}"),
-            Progress::Stuck(why) => format!("stuck: {why}"),
+            WorkloadProgress::Done => "done".to_owned(),
+            WorkloadProgress::Waiting(why) => format!("waiting: {why}"),
+            WorkloadProgress::Stuck(why) => format!("stuck: {why}"),
         }
     }
 

@@ -9,11 +9,11 @@ mod line;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use line::Line;
+use line::RaftStatusLine;
 use uuid::Uuid;
 
 /// Longer texts are no status: three servers take 900 bytes, a hundred would take ten thousand.
-const MOST_BYTES: usize = 64 << 10;
+const MAX_BYTES: usize = 64 << 10;
 
 /// What one server of a raft says of itself and of the others.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -29,15 +29,15 @@ pub struct RaftStatus {
     /// Whether it belongs to the cluster.
     pub membership: Membership,
     /// Servers that are being added or removed and stand in no list of members; only the leader knows.
-    pub changes: Vec<Change>,
+    pub changes: Vec<PendingMemberChange>,
     /// Its part.
     pub role: Role,
     /// Its term.
     pub term: u64,
     /// Whom it takes for the leader.
-    pub leader: Who,
+    pub leader: ServerRef,
     /// For whom it voted in this term.
-    pub vote: Who,
+    pub vote: ServerRef,
     /// The last election that it took part in as a candidate.
     pub election: Option<Election>,
     /// After how long without a leader it starts an election.
@@ -51,11 +51,11 @@ pub struct RaftStatus {
     /// Entries that are not in its database yet.
     pub not_applied: u64,
     /// Its connections.
-    pub connections: Vec<Connection>,
+    pub connections: Vec<RaftConnection>,
     /// How many connections it has lost.
     pub disconnections: u64,
     /// The members, itself among them.
-    pub servers: Vec<Server>,
+    pub servers: Vec<RaftPeer>,
 }
 
 /// Whether a server belongs to the cluster.
@@ -80,18 +80,18 @@ pub enum Membership {
 
 /// A change of the members that is not agreed on yet.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Change {
+pub struct PendingMemberChange {
     /// The first digits of the server's id.
     pub server: String,
     /// Its raft address.
     pub address: String,
     /// How far the change is.
-    pub phase: Phase,
+    pub phase: ChangePhase,
 }
 
 /// How far a change of the members is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Phase {
+pub enum ChangePhase {
     /// A new server is being sent the log.
     CatchUp,
     /// A new server has the log.
@@ -115,7 +115,7 @@ pub enum Role {
 
 /// A server as another one names it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Who {
+pub enum ServerRef {
     /// The server that answers.
     Oneself,
     /// Nobody that it knows of.
@@ -137,7 +137,7 @@ pub struct Election {
 
 /// A connection between two servers.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Connection {
+pub struct RaftConnection {
     /// The first digits of the other server's id; `0000` while it is not known.
     pub server: String,
     /// Whether this server made it.
@@ -148,7 +148,7 @@ pub struct Connection {
 
 /// A member as the answering server sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Server {
+pub struct RaftPeer {
     /// The first digits of its id.
     pub id: String,
     /// Its raft address.
@@ -156,7 +156,7 @@ pub struct Server {
     /// Whether it is the one that answers.
     pub oneself: bool,
     /// A change of the members that waits for another one.
-    pub phase: Option<Phase>,
+    pub phase: Option<ChangePhase>,
     /// For whom it voted, if that is known.
     pub voted_for: Option<String>,
     /// What the leader sends it next, and the last entry that it is known to have; only the leader knows.
@@ -169,7 +169,7 @@ pub struct Server {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum StatusError {
     /// It is too long.
-    #[error("{bytes} bytes, above the limit of {MOST_BYTES}")]
+    #[error("{bytes} bytes, above the limit of {MAX_BYTES}")]
     TooLong {
         /// Its length.
         bytes: usize,
@@ -206,14 +206,14 @@ impl RaftStatus {
     /// # Errors
     /// [`StatusError`], for anything that is not exactly a status.
     pub fn parse(text: &str) -> Result<Self, StatusError> {
-        if text.len() > MOST_BYTES {
+        if text.len() > MAX_BYTES {
             return Err(StatusError::TooLong { bytes: text.len() });
         }
-        let mut draft = Draft::default();
+        let mut draft = PartialStatus::default();
         for (line, said) in (1..).zip(text.lines()) {
             let said = said.trim();
             if !said.is_empty() {
-                draft.take(&Line { number: line, said })?;
+                draft.take(&RaftStatusLine { number: line, said })?;
             }
         }
         draft.finish()
@@ -222,7 +222,7 @@ impl RaftStatus {
 
 /// What was read so far.
 #[derive(Default)]
-struct Draft {
+struct PartialStatus {
     nickname: bool,
     seen: BTreeSet<&'static str>,
     database: Option<String>,
@@ -230,19 +230,19 @@ struct Draft {
     server: Option<Uuid>,
     address: Option<String>,
     membership: Option<Membership>,
-    changes: Vec<Change>,
+    changes: Vec<PendingMemberChange>,
     role: Option<Role>,
     term: Option<u64>,
-    leader: Option<Who>,
-    vote: Option<Who>,
+    leader: Option<ServerRef>,
+    vote: Option<ServerRef>,
     election: Option<Election>,
     timer: Option<(Duration, Option<Duration>)>,
     log: Option<(u64, u64)>,
     not_committed: Option<u64>,
     not_applied: Option<u64>,
-    connections: Vec<Connection>,
+    connections: Vec<RaftConnection>,
     disconnections: Option<u64>,
-    servers: Option<Vec<Server>>,
+    servers: Option<Vec<RaftPeer>>,
 }
 
 /// The lines that begin with a key, once each.
@@ -266,8 +266,8 @@ const KEYS: [&str; 16] = [
 ];
 const MORE_KEYS: [&str; 3] = ["Connections:", "Disconnections:", "Servers:"];
 
-impl Draft {
-    fn take(&mut self, line: &Line<'_>) -> Result<(), StatusError> {
+impl PartialStatus {
+    fn take(&mut self, line: &RaftStatusLine<'_>) -> Result<(), StatusError> {
         if let Some(servers) = &mut self.servers {
             servers.push(line.server()?);
             return Ok(());
@@ -291,7 +291,7 @@ impl Draft {
         self.value(key, value, line)
     }
 
-    fn value(&mut self, key: &str, value: &str, line: &Line<'_>) -> Result<(), StatusError> {
+    fn value(&mut self, key: &str, value: &str, line: &RaftStatusLine<'_>) -> Result<(), StatusError> {
         match key {
             "Name:" => self.database = Some(line.word(value)?.to_owned()),
             "Cluster ID:" if value == "not yet known" => {}

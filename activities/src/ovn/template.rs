@@ -7,7 +7,7 @@ use windlass_cluster::views::PodSpec;
 
 /// A variable of a container that lists addresses.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Told {
+pub(super) struct AddressVariable {
     /// The addresses, in order.
     pub(super) addresses: Vec<IpAddr>,
     container: (usize, String),
@@ -15,7 +15,7 @@ pub(super) struct Told {
     text: String,
 }
 
-impl Told {
+impl AddressVariable {
     /// Reads the variable; says why if it is not there or can't be read.
     pub(super) fn read(spec: &PodSpec, container: &str, variable: &str) -> Result<Self, String> {
         let found = spec.containers.iter().enumerate().find(|(_, one)| one.name == container);
@@ -41,7 +41,7 @@ impl Told {
 }
 
 /// The same for a plan, which does not know the places.
-pub(super) fn change_in_words(container: &str, variable: &str, to: &[IpAddr]) -> Value {
+pub(super) fn describe_change(container: &str, variable: &str, to: &[IpAddr]) -> Value {
     let path = format!("/spec/template/spec/containers/[{container}]/env/[{variable}]/value");
     json!({"op": "replace", "path": path, "value": super::list(to)})
 }
@@ -63,7 +63,7 @@ mod tests {
     #[test]
     fn addresses_are_read_from_the_container_that_is_named() {
         let check = |env: Value, expect: Result<&str, &str>| {
-            let read = Told::read(&spec(&env), "main", "IPS").map(|told| super::super::list(&told.addresses));
+            let read = AddressVariable::read(&spec(&env), "main", "IPS").map(|told| super::super::list(&told.addresses));
             assert_eq!(read, expect.map(str::to_owned).map_err(str::to_owned), "{env}");
         };
         check(json!([{"name": "IPS", "value": "10.0.0.1, fd00::2"}]), Ok("10.0.0.1,fd00::2"));
@@ -76,14 +76,15 @@ mod tests {
         );
         check(json!([{"name": "IPS", "valueFrom": {"fieldRef": {}}}]), Err("IPS of container main comes from another object"));
         check(json!([{"name": "OTHER", "value": "10.0.0.1"}]), Err("container main has no IPS"));
-        assert_eq!(Told::read(&spec(&json!([])), "else", "IPS").unwrap_err(), "there is no container else");
+        assert_eq!(AddressVariable::read(&spec(&json!([])), "else", "IPS").unwrap_err(), "there is no container else");
     }
 
     /// Seen to fail with: the text tested as it would be written, without the blank that it has.
     #[test]
     fn a_change_tests_what_was_read_letter_by_letter() {
         let told =
-            Told::read(&spec(&json!([{"name": "A"}, {"name": "IPS", "value": "10.0.0.1, 10.0.0.2"}])), "main", "IPS").unwrap();
+            AddressVariable::read(&spec(&json!([{"name": "A"}, {"name": "IPS", "value": "10.0.0.1, 10.0.0.2"}])), "main", "IPS")
+                .unwrap();
         let expect = json!([
             {"op": "test", "path": "/spec/template/spec/containers/1/name", "value": "main"},
             {"op": "test", "path": "/spec/template/spec/containers/1/env/1", "value": {"name": "IPS", "value": "10.0.0.1, 10.0.0.2"}},

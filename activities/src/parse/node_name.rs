@@ -3,7 +3,7 @@
 use crate::text::spelling::close_to;
 
 /// More names than this are counted, not read.
-const NAMED: usize = 8;
+const MAX_LISTED: usize = 8;
 
 /// The node that a person means: by its name in any case, or with the domain left out or added if only one node fits. The error
 /// follows on the name and says which there are.
@@ -34,7 +34,7 @@ pub fn find_node<'a>(typed: &str, nodes: impl IntoIterator<Item = &'a str>) -> R
     in_natural_order(&mut nodes);
     match nodes.as_slice() {
         [] => Err("does not exist".to_owned()),
-        [first, .., last] if nodes.len() > NAMED => {
+        [first, .., last] if nodes.len() > MAX_LISTED => {
             Err(format!("does not exist; there are {} nodes, {first} to {last}", nodes.len()))
         }
         few => Err(format!("does not exist; there are {}", few.join(", "))),

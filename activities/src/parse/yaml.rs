@@ -20,13 +20,13 @@ pub(crate) fn read_yaml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
         if matches!(error, Error::Eof { .. }) {
             return "it is empty; write something into it, or leave it out".to_owned();
         }
-        format!("line {line}: {}", describe(error, &Place::of(error, text)))
+        format!("line {line}: {}", describe(error, &YamlLocation::of(error, text)))
     })
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the library has sixty kinds of errors, and words for the others")]
-fn describe(error: &Error, place: &Place) -> String {
-    let Place { field, value } = place;
+fn describe(error: &Error, place: &YamlLocation) -> String {
+    let YamlLocation { field, value } = place;
     match error {
         Error::SerdeUnknownField { field, expected, .. } => {
             format!("there is no field `{field}` here; {}", instead(field, expected))
@@ -66,13 +66,13 @@ fn instead(name: &str, known: &[&str]) -> String {
 }
 
 /// Where a mistake is, as a person sees it.
-struct Place {
+struct YamlLocation {
     /// "`zone`", or a word for it.
     field: String,
     value: String,
 }
 
-impl Place {
+impl YamlLocation {
     fn of(error: &Error, text: &str) -> Self {
         let (line, column) = error.location().map_or((1, 1), |at| (at.line(), at.column()));
         let line = text.lines().nth(usize::try_from(line).unwrap_or(1).saturating_sub(1)).unwrap_or_default();

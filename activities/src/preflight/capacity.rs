@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use windlass_cluster::views::View as _;
 
-use super::{Check, Facts, Findings, Preflight, named};
-use crate::drain::{BlockCause, Lack, homeless, predict};
+use super::{Check, CheckFindings, Facts, Preflight, named};
+use crate::drain::{BlockCause, SchedulingFailure, homeless, predict};
 
 /// While as many nodes of a pool are away as may be at once, the largest of them, their pods find room on the others.
 pub(super) fn capacity(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     for pool in &facts.pools {
         let members = facts.members(pool).len();
         if members == 0 || facts.nodes.len() < 2 {
@@ -18,7 +18,7 @@ pub(super) fn capacity(facts: &Facts, _: &Preflight) -> Check {
         let away = pool.at_once(members);
         let crowded: Vec<String> = homeless(facts, pool)
             .into_iter()
-            .filter(|(_, lack)| *lack == Lack::Room)
+            .filter(|(_, lack)| *lack == SchedulingFailure::Room)
             .map(|(pod, _)| format!("{}/{}", pod.namespace_name(), pod.name()))
             .collect();
         if !crowded.is_empty() {
@@ -43,7 +43,7 @@ pub(super) fn capacity(facts: &Facts, _: &Preflight) -> Check {
 
 /// No pod is lost or down because of a drain (F15, F35): bare ones, those tied to a node, machines that can't be moved.
 pub(super) fn evictable(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     let mut by_cause: BTreeMap<(bool, BlockCause), Vec<String>> = BTreeMap::new();
     for drain in predict(facts) {
         for blocker in drain.blockers {

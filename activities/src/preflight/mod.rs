@@ -3,7 +3,7 @@
 
 mod accept;
 mod capacity;
-mod facts;
+pub(crate) mod facts;
 mod nodes;
 mod others;
 mod platform;
@@ -18,9 +18,9 @@ mod upgradeable;
 mod workloads;
 
 pub use accept::{AcceptedCheck, NotAcceptable, acceptable};
-pub use facts::{Facts, Look, Replicas, Signed};
+pub use facts::{ComponentReplicas, Facts, OptionalRead, SignatureStatus};
 pub use rbac::RunActivities;
-use report::Findings;
+use report::CheckFindings;
 pub use report::{Check, CheckVerdict, PreflightReport};
 
 use std::sync::Arc;
@@ -157,10 +157,10 @@ pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
 }
 
 /// How many things of one kind a line names.
-const NAMED: usize = 6;
+const MAX_LISTED: usize = 6;
 
 fn named(names: &[impl std::fmt::Display]) -> String {
-    list::and_more(names, NAMED)
+    list::and_more(names, MAX_LISTED)
 }
 
 impl Preflight {

@@ -3,13 +3,13 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, SigningRequest, View};
 
-use super::{Check, Facts, Findings, Preflight, count};
+use super::{Check, CheckFindings, Facts, Preflight, count};
 use crate::condition::{configuring, not_ready};
 
 /// Every node is ready, without pressure, and settled on its configuration; none is in two custom pools (F12), none has
 /// a kubelet too old for where the control plane goes (F27), none is updated by hand (F10).
 pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     if facts.nodes.is_empty() {
         found.blocking.push("the cluster has no nodes".to_owned());
     }
@@ -55,7 +55,7 @@ fn unmanaged(node: &Node) -> Option<String> {
 
 /// No node is cordoned by anybody but the machine-config operator: it would eat its pool's budget (F4).
 pub(super) fn cordons(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     for node in facts.nodes.iter().filter(|node| node.spec.unschedulable && !node.is_drained_by_operator()) {
         let since = node.cordoned_at().map(|at| format!(" since {}", at.to_datetime().format("%Y-%m-%d %H:%MZ")));
         let who = who_cordoned(node).unwrap_or("someone");
@@ -90,7 +90,7 @@ fn eaten(pool: &MachineConfigPool, facts: &Facts) -> Option<String> {
 
 /// No node waits for a certificate (F9).
 pub(super) fn signing_requests(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     let waits = |request: &&SigningRequest| request.conditions().is_empty();
     found
         .worrying

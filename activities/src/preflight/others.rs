@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use windlass_cluster::FIELD_MANAGER;
-use windlass_cluster::lease::Standing;
+use windlass_cluster::lease::LeaseRecord;
 use windlass_cluster::views::{ClusterVersion, MachineConfigPool, MachineHealthCheck, View};
 use windlass_engine::Timestamp;
 
-use super::{Check, Facts, Findings, Preflight};
+use super::{Check, CheckFindings, Facts, Preflight};
 use crate::update::release::Minor;
 
 /// The login may do everything that the run will do: asked for each permission, before the first of them is needed.
 pub(super) fn access(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     found.block(facts.denied.all().iter().map(|permission| format!("permission missing: {permission}")));
     found.unread("the permissions of this login", &facts.denied);
     found.fine("every permission that the run needs is granted");
@@ -29,8 +29,8 @@ const LEASE_MARGIN: Duration = Duration::from_secs(60);
 
 /// No other run works on this cluster. Only a look: the times in a lease are of its holder's clock, so nothing is taken because of them.
 pub(super) fn lock(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
-    let held = facts.lock.seen().map(|lease| (Standing::of(lease), lease)).filter(|(held, _)| !held.is_free());
+    let mut found = CheckFindings::default();
+    let held = facts.lock.seen().map(|lease| (LeaseRecord::of(lease), lease)).filter(|(held, _)| !held.is_free());
     let other = held.filter(|(held, _)| !facts.us.as_ref().is_some_and(|us| held.is_of(us)));
     if let Some((held, lease)) = other {
         let holder = &held.owner.who;
@@ -70,7 +70,7 @@ const PATCHED_DESPITE_OVERRIDES: Minor = Minor::new(4, 22);
 
 /// Nothing is left of earlier maintenance: overrides (F30), a forced update, annotations of an earlier run.
 pub(super) fn leftovers(facts: &Facts, plan: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     let spec = &facts.version.spec;
     let named = |namespace: &str, name: &str| if namespace.is_empty() { name.to_owned() } else { format!("{namespace}/{name}") };
     let overrides = spec.overrides.iter().filter(|one| one.unmanaged);
@@ -125,7 +125,7 @@ const TRACKED: [&str; 5] = [
 
 /// Nobody reconciles what the run changes for a time: pools, the ClusterVersion, machine health checks.
 pub(super) fn reconcilers(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     found.warn(reconciled::<ClusterVersion>(&facts.version, "clusterversion"));
     found.warn(facts.pools.iter().filter_map(|pool| reconciled::<MachineConfigPool>(pool, "pool")));
     found.warn(facts.health_checks.iter().filter_map(|check| reconciled::<MachineHealthCheck>(check, "machine health check")));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use windlass_cluster::views::{Conditions as _, HistoryState, Status};
 
-use super::{Check, Facts, Findings, Preflight};
+use super::{Check, CheckFindings, Facts, Preflight};
 use crate::condition::operator_troubles;
 use crate::update::admin_ack::open_gates;
 use crate::update::release::Minor;
@@ -17,7 +17,7 @@ const GONE_PLUGINS: [(&str, Minor); 2] = [("Kuryr", Minor::new(4, 15)), ("OpenSh
 
 /// The cluster is one that this way is for: the hops follow its release, its control plane is its own, its network goes along.
 pub(super) fn platform(facts: &Facts, plan: &Preflight) -> Check {
-    let (mut found, ways) = (Findings::default(), plan.ways());
+    let (mut found, ways) = (CheckFindings::default(), plan.ways());
     let here = facts.minor();
     let mut last = here;
     for hop in &ways {
@@ -50,7 +50,7 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> Check {
 /// Nothing is under way, nothing failed, nothing was refused.
 pub(super) fn version(facts: &Facts, plan: &Preflight) -> Check {
     let version = &facts.version;
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     if !version.is_observed() {
         found.blocking.push("the cluster-version operator has not processed the last change yet".to_owned());
     }
@@ -81,7 +81,7 @@ pub(super) fn version(facts: &Facts, plan: &Preflight) -> Check {
 /// What a person has to attest before the next minor release.
 pub(super) fn acknowledgements(facts: &Facts, plan: &Preflight) -> Check {
     let gates = open_gates(&facts.version, &facts.gates, &facts.acks);
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     if plan.leaves_minor(facts) {
         found.warn(gates.missing.iter().map(|gate| format!("{}: {}", gate.key, gate.text)));
         found.fine(format!("{} given, none missing for this release", gates.acknowledged.len()));
@@ -97,7 +97,7 @@ pub(super) fn acknowledgements(facts: &Facts, plan: &Preflight) -> Check {
 
 /// Every operator is available, not degraded and at rest.
 pub(super) fn operators(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     if facts.operators.is_empty() {
         found.blocking.push("the cluster has no operators".to_owned());
     }
@@ -121,7 +121,7 @@ pub(super) fn operators(facts: &Facts, _: &Preflight) -> Check {
 
 /// Our clock and the cluster's agree.
 pub(super) fn clock(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     let seconds = facts.clock_skew.as_secs();
     if facts.clock_skew > SKEW_LIMIT {
         found.worrying.push(format!("this machine's clock and the cluster's are {seconds} s apart"));

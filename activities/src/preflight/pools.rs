@@ -5,7 +5,7 @@ use std::time::Duration;
 use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, View};
 use windlass_engine::Timestamp;
 
-use super::{Check, Facts, Findings, Preflight, count, named};
+use super::{Check, CheckFindings, Facts, Preflight, count, named};
 use crate::condition::pool_troubles;
 use crate::update::deadline::synced;
 use crate::update::machine_health::{described, is_ours};
@@ -28,7 +28,7 @@ const STAYS: &str = "the run keeps it paused, and asks before it unpauses it";
 
 /// Every pool is rolled out or held back on purpose, and not degraded.
 pub(super) fn pools(facts: &Facts, plan: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     if !facts.pools.iter().any(|pool| pool.name() == "master") {
         found.blocking.push("there is no pool master".to_owned());
     }
@@ -73,7 +73,7 @@ fn is_left_behind(pool: &MachineConfigPool, facts: &Facts) -> bool {
 /// Every rendered configuration that a node or a pool names exists (F3), and a custom pool that is made of the same as
 /// `worker` renders the same (F12).
 pub(super) fn rendered_configs(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     for name in facts.unrendered.seen().into_iter().flatten() {
         let naming = |node: &&Node| node.current_config() == name || node.desired_config() == name;
         let nodes: Vec<&str> = facts.nodes.iter().filter(naming).map(View::name).collect();
@@ -108,7 +108,7 @@ fn contents(pool: &MachineConfigPool) -> &str {
 
 /// Which machine and node health checks the run will pause.
 pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     for check in facts.health_checks.iter().map(described) {
         let name = format!("machine health check {}", check.name);
         match check.paused {
@@ -146,7 +146,7 @@ pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> Check {
 /// end was not. A pool's `status.certExpirys` is not judged: it lists what kubelets trust, most of it replaced every few weeks,
 /// and it exists only in releases whose nodes get the successors without a rollout.
 pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     let mut needed = u64::from(plan.pause_days) + MARGIN_DAYS;
     if synced(&facts.version) {
         needed = needed.min(RENEWED_DAYS);

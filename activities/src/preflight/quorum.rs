@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use windlass_cluster::views::{Node, Status, View};
 
-use super::{Check, Facts, Findings, Look, Preflight, count};
+use super::{Check, CheckFindings, Facts, OptionalRead, Preflight, count};
 
 /// Losing one of three members leaves two, which is enough; losing one of two does not.
 const VOTERS: usize = 3;
 
 /// Every control-plane node is a voting member of etcd (F32).
 pub(super) fn etcd(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     let conditions = facts.etcd.seen().map(|etcd| etcd.status.conditions.as_slice()).unwrap_or_default();
     for (kind, good) in [
         ("EtcdMembersAvailable", Status::True),
@@ -46,7 +46,7 @@ pub(super) fn etcd(facts: &Facts, _: &Preflight) -> Check {
 /// A person is reminded of the backup (F33): no cluster keeps a record of backups but of those that it takes itself for an
 /// update, up to 4.14.
 pub(super) fn backup(_: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     found.warn(["no etcd backup is known: the cluster keeps no record of backups".to_owned()]);
     found.judge(
         "backup",
@@ -57,7 +57,7 @@ pub(super) fn backup(_: &Facts, _: &Preflight) -> Check {
 
 /// Storage clusters are well, and no volume in use is a disk of one node.
 pub(super) fn storage(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     for ceph in facts.storage.all() {
         let (name, health) = (format!("{}/{}", ceph.namespace_name(), ceph.name()), ceph.status.ceph.health.as_str());
         match health {
@@ -94,7 +94,7 @@ const BARE: [&str; 2] = ["BareMetal", "None"];
 
 /// Nodes that do not come back can be reached without the cluster.
 pub(super) fn out_of_band(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     let platform = facts.platform.seen().map(|platform| platform.status.platform_status.kind.as_str()).unwrap_or_default();
     if BARE.contains(&platform) {
         let reached: BTreeSet<&str> = facts
@@ -131,14 +131,14 @@ pub(super) fn out_of_band(facts: &Facts, _: &Preflight) -> Check {
 
 /// Nothing that pages is firing, as far as Prometheus is configured.
 pub(super) fn alerts(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     match &facts.alerts {
-        Look::Absent => {
+        OptionalRead::Absent => {
             found.unknown("no Prometheus is configured", "add the cluster's Prometheus to a probes file (--probes FILE)");
         }
-        Look::Unreadable(_) => found.unread("alerts", &facts.alerts),
-        Look::Seen(Ok(evidence)) => found.fine.extend(evidence.iter().cloned()),
-        Look::Seen(Err(firing)) => found.block([firing.clone()]),
+        OptionalRead::Unreadable(_) => found.unread("alerts", &facts.alerts),
+        OptionalRead::Seen(Ok(evidence)) => found.fine.extend(evidence.iter().cloned()),
+        OptionalRead::Seen(Err(firing)) => found.block([firing.clone()]),
     }
     found.judge(
         "alerts",

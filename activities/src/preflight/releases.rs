@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use windlass_cluster::views::{ConditionalUpdate, Conditions as _, InstalledOperator, Status, View as _};
 
-use super::{Check, Facts, Findings, Preflight};
+use super::{Check, CheckFindings, Facts, Preflight};
 use crate::update::credentials::{CredentialsMode, CredentialsState, minor_in};
 use crate::update::release::Minor;
 
@@ -15,7 +15,7 @@ use crate::update::release::Minor;
 /// to a minor release, a hop under way can't be turned to another release on clusters without OCPBUGS-42880 (F24), so
 /// both are asked before the first.
 pub(super) fn path(facts: &Facts, plan: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     let (version, last) = (&facts.version, plan.last_hop());
     if let Some(refused) = version.condition("RetrievedUpdates").filter(|one| one.status == Status::False) {
         found.warn([format!("updates can't be retrieved ({}): {}", refused.reason, refused.explanation())]);
@@ -49,7 +49,7 @@ pub(super) fn path(facts: &Facts, plan: &Preflight) -> Check {
 /// Each hop has a release without risks, or with risks that a person accepts by name; one that could not be evaluated (F31)
 /// counts as a risk.
 pub(super) fn risks(facts: &Facts, plan: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     let conditional = &facts.version.status.conditional_updates;
     for hop in plan.ways() {
         let of_hop = |version: &str| version.parse::<Version>().is_ok_and(|version| Minor::of(&version) == hop);
@@ -79,7 +79,7 @@ pub(super) fn risks(facts: &Facts, plan: &Preflight) -> Check {
     )
 }
 
-impl Findings {
+impl CheckFindings {
     fn judge_risks(&mut self, update: &ConditionalUpdate, plan: &Preflight) {
         let said = update.conditions.iter().find(|condition| condition.kind == "Recommended");
         let state = match said.map(|condition| condition.status) {
@@ -103,7 +103,7 @@ impl Findings {
 
 /// The operators that the lifecycle manager installed go along to each hop (F20).
 pub(super) fn installed_operators(facts: &Facts, plan: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     let hops: Vec<Minor> = plan.ways().into_iter().filter(|hop| facts.minor().is_none_or(|here| *hop > here)).collect();
     for operator in facts.installed.all() {
         let name = format!("{}/{}", operator.namespace_name(), operator.name());
@@ -163,7 +163,7 @@ fn most(operator: &InstalledOperator) -> Option<String> {
 /// Credentials that a person makes are prepared for each hop (F29): the annotation is a release, and every secret is there. The run
 /// asks before the hop, so nothing blocks before.
 pub(super) fn credentials(facts: &Facts, plan: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     found.unread("cloud credentials", &facts.credentials);
     if let Some(state) = facts.credentials.seen() {
         found.fine(format!("credentials mode {}", state.mode));
@@ -183,7 +183,7 @@ pub(super) fn credentials(facts: &Facts, plan: &Preflight) -> Check {
     )
 }
 
-impl Findings {
+impl CheckFindings {
     /// Once prepared for a hop, the annotation must be set again for the next.
     fn prepared(&mut self, state: &CredentialsState, plan: &Preflight) {
         let minors: Vec<Minor> = plan.ways().into_iter().filter(|hop| *hop > state.at).collect();
@@ -206,7 +206,7 @@ const DISK_GIBIBYTES: i128 = 20;
 
 /// Nodes have room for the new images (F8), and without a way to the vendor signature and mirrors of each release are there (F23).
 pub(super) fn images(facts: &Facts, plan: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     for node in &facts.nodes {
         if let Some(pressure) = node.holds("DiskPressure") {
             found.block([format!("node {} has disk pressure: {}", node.name(), pressure.explanation())]);

@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use windlass_engine::ActivityError;
 
-use super::{AcceptedCheck, Look};
+use super::{AcceptedCheck, OptionalRead};
 use crate::drain::PredictedDrain;
 
 /// What the checks said.
@@ -123,7 +123,7 @@ const GRANT: &str = "if a permission is missing, ask an administrator to run the
 
 /// What a check found, before it is judged.
 #[derive(Default)]
-pub(super) struct Findings {
+pub(super) struct CheckFindings {
     pub(super) blocking: Vec<String>,
     pub(super) worrying: Vec<String>,
     pub(super) unchecked: Vec<String>,
@@ -135,7 +135,7 @@ pub(super) struct Findings {
 /// How many findings of one grade a check shows; the others are counted.
 const SHOWN: usize = 12;
 
-impl Findings {
+impl CheckFindings {
     /// Findings that block.
     pub(super) fn block(&mut self, found: impl IntoIterator<Item = String>) {
         self.blocking.extend(found);
@@ -147,7 +147,7 @@ impl Findings {
     }
 
     /// Something that could not be read, with the reason.
-    pub(super) fn unread<T>(&mut self, what: &str, read: &Look<T>) {
+    pub(super) fn unread<T>(&mut self, what: &str, read: &OptionalRead<T>) {
         self.unchecked.extend(read.unreadable().map(|why| format!("{what} {why}")));
     }
 

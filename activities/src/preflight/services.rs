@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use windlass_cluster::views::{LabelSelector, Pod, Service, View as _};
 
-use super::{Check, Facts, Findings, Preflight, count};
+use super::{Check, CheckFindings, Facts, Preflight, count};
 
 /// Namespaces of the platform; its own webhooks come back by themselves.
 const PLATFORM: &str = "openshift-";
 
 /// Webhooks that fail closed have more than one pod, on more than one node.
 pub(super) fn webhooks(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     let mut judged = 0;
     for (configuration, hook) in facts.webhooks.all().iter().filter(|(_, hook)| hook.fails_closed()) {
         let Some(service) = hook.client_config.service.as_ref().filter(|to| !to.namespace.starts_with(PLATFORM)) else {
@@ -69,7 +69,7 @@ fn behind<'a>(facts: &'a Facts, namespace: &str, name: &str) -> Option<Vec<&'a P
 
 /// Ingress, registry and monitoring have more than one replica.
 pub(super) fn single_replicas(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     if facts.nodes.len() > 1 {
         let single = facts.replicas.all().iter().filter(|component| component.wished == 1);
         found.warn(

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use windlass_engine::Timestamp;
 
-use super::{Check, Facts, Findings, Preflight};
+use super::{Check, CheckFindings, Facts, Preflight};
 use crate::update::estimate::span;
 
 /// What breaks after a change mostly breaks within a day.
@@ -12,7 +12,7 @@ const FREEZE: Duration = Duration::from_secs(24 * 3600);
 
 /// The longest step fits the longest window, in nine of ten cases.
 pub(super) fn window(_: &Facts, plan: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     match (plan.window_seconds, &plan.longest_step) {
         (None, _) => found.fine("there are no maintenance windows: steps start as soon as they can"),
         (Some(window), None) => found.fine(format!("the longest window is {}", span(window))),
@@ -36,7 +36,7 @@ pub(super) fn window(_: &Facts, plan: &Preflight) -> Check {
 
 /// No blackout holds, and the last update is a day past: what it broke has shown by now.
 pub(super) fn freeze(facts: &Facts, plan: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     found.warn(plan.blackout.iter().map(|blackout| format!("a blackout is in effect: {blackout}; steps wait until it is over")));
     let last = facts.version.status.history.first();
     let ended = last.and_then(|entry| Some((entry, entry.completion_time.or(entry.started_time)?)));

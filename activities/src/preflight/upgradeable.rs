@@ -3,7 +3,7 @@
 
 use windlass_cluster::views::{ClusterOperator, Condition, Conditions as _, Status, View as _};
 
-use super::{Check, Facts, Findings, Preflight};
+use super::{Check, CheckFindings, Facts, Preflight};
 use crate::update::admin_ack::open_gates;
 use crate::update::credentials::OPERATOR as CREDENTIALS;
 
@@ -21,7 +21,7 @@ const PASSING: [&str; 4] =
 /// Nothing that the run can't deal with objects to a new minor release: operators that do not go along (F20), a pool that moves
 /// (F28), kubelets that are too old (F27), overrides (F30). A patch release is accepted all the same.
 pub(super) fn upgradeable(facts: &Facts, plan: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     let sum = facts.version.condition("Upgradeable").filter(|one| one.status == Status::False);
     if plan.releases.iter().any(|release| !release.is_named()) {
         // A release that only a digest names is taken for one of the present minor; the cluster knows better.
@@ -37,7 +37,7 @@ pub(super) fn upgradeable(facts: &Facts, plan: &Preflight) -> Check {
     found.judge("upgradeable", "the cluster accepts the releases on the path", "fix what the message names")
 }
 
-impl Findings {
+impl CheckFindings {
     fn objections(&mut self, facts: &Facts, sum: Option<&Condition>) {
         let objecting = |operator: &ClusterOperator| {
             let objection = operator.condition("Upgradeable").filter(|one| one.status == Status::False)?;

@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 
 use windlass_cluster::views::{Budget, View as _};
 
-use super::{Check, Facts, Findings, Preflight, count};
-use crate::drain::{Allowance, Budgets};
+use super::{Check, CheckFindings, Facts, Preflight, count};
+use crate::drain::{Allowance, BudgetIndex};
 use crate::update::release::Minor;
 
 /// How many users of one API are named.
-const NAMED_USERS: usize = 4;
+const MAX_LISTED_USERS: usize = 4;
 
 /// No budget forbids every eviction (F1, F2), and no pod is under two of them: its eviction fails with a server error.
 pub(super) fn budgets(facts: &Facts, _: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     if facts.are_drained() {
         found.budgets(facts);
     } else {
@@ -26,9 +26,9 @@ pub(super) fn budgets(facts: &Facts, _: &Preflight) -> Check {
     )
 }
 
-impl Findings {
+impl CheckFindings {
     fn budgets(&mut self, facts: &Facts) {
-        let budgets = Budgets::new(&facts.budgets, &facts.pods);
+        let budgets = BudgetIndex::new(&facts.budgets, &facts.pods);
         for budget in &facts.budgets {
             let (name, status) = (full_name(budget), &budget.status);
             let (healthy, all, desired) = (status.current_healthy, status.expected_pods, status.desired_healthy);
@@ -55,12 +55,12 @@ fn full_name(budget: &Budget) -> String {
 
 /// Nobody uses an API that goes away in either hop (F19).
 pub(super) fn removed_apis(facts: &Facts, plan: &Preflight) -> Check {
-    let mut found = Findings::default();
+    let mut found = CheckFindings::default();
     let (from, to) = (facts.minor().map_or(0, Minor::kubernetes), plan.last_hop().kubernetes());
     for api in &facts.request_counts {
         let gone = api.removed_in_minor().filter(|minor| *minor > from && *minor <= to);
         let (Some(minor), 1..) = (gone, api.status.request_count) else { continue };
-        let users: Vec<&str> = api.users().into_iter().take(NAMED_USERS).collect();
+        let users: Vec<&str> = api.users().into_iter().take(MAX_LISTED_USERS).collect();
         let by = if users.is_empty() { String::new() } else { format!(" by {}", users.join(", ")) };
         let count = api.status.request_count;
         found

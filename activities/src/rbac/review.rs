@@ -29,12 +29,12 @@ pub async fn lacking(cluster: &Cluster, permissions: &BTreeSet<Permission>) -> R
 #[derive(Default, Deserialize)]
 struct Review {
     #[serde(default)]
-    status: Status,
+    status: ReviewStatus,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Status {
+struct ReviewStatus {
     allowed: bool,
     resource_rules: Vec<Rule>,
 }

@@ -24,16 +24,16 @@ pub struct ReadGates {}
 
 /// What a person must acknowledge, and has.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Gates {
+pub struct AdminGates {
     /// Still to be acknowledged.
-    pub missing: Vec<Gate>,
+    pub missing: Vec<AdminGate>,
     /// Acknowledged already.
     pub acknowledged: Vec<String>,
 }
 
 /// One acknowledgement that the vendor asks for.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Gate {
+pub struct AdminGate {
     /// Its key: `ack-4.16-kube-1.30-api-removals-in-4.17`.
     pub key: String,
     /// What the person says to have checked, in the vendor's words.
@@ -44,13 +44,13 @@ impl Activity for ReadGates {
     const NAME: ActivityName = ActivityName::new("read-gates");
     const EFFECT: Effect = Effect::Observe;
     type World = Cluster;
-    type Output = Gates;
+    type Output = AdminGates;
 
     fn summary(&self) -> String {
         "read the acknowledgements that the next minor release requires".to_owned()
     }
 
-    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Gates, ActivityError> {
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<AdminGates, ActivityError> {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
         let (gates, acks) = read(cx.world()).await?;
         Ok(open_gates(&version, &gates, &acks))
@@ -79,9 +79,9 @@ impl ClusterActivity for ReadGates {
 pub const UNKNOWN_UNTIL_HOP: &str = "what the vendor then asks for";
 
 /// The gates of a later hop exist only once the hop before is done, so the plan names one in any case.
-fn unknown_gates(hops: u32) -> Gates {
+fn unknown_gates(hops: u32) -> AdminGates {
     let key = UNKNOWN_UNTIL_HOP.to_owned();
-    Gates { missing: vec![Gate { key, text: format!("Known once hop {hops} is done.") }], acknowledged: Vec::new() }
+    AdminGates { missing: vec![AdminGate { key, text: format!("Known once hop {hops} is done.") }], acknowledged: Vec::new() }
 }
 
 /// What is asked and what is answered, by key; both empty where the cluster has none.
@@ -94,14 +94,18 @@ pub(crate) async fn read(
 }
 
 /// The gates of the release that the cluster has completed; those of other minors do not count now.
-pub(crate) fn open_gates(version: &ClusterVersion, gates: &BTreeMap<String, String>, acks: &BTreeMap<String, String>) -> Gates {
+pub(crate) fn open_gates(
+    version: &ClusterVersion,
+    gates: &BTreeMap<String, String>,
+    acks: &BTreeMap<String, String>,
+) -> AdminGates {
     let here = version.completed().and_then(|entry| entry.version.parse().ok()).map(|version| Minor::of(&version));
-    let mut found = Gates::default();
+    let mut found = AdminGates::default();
     for (key, text) in gates.iter().filter(|(key, _)| here.is_some() && minor_of(key) == here) {
         if acks.get(key).is_some_and(|answer| answer == "true") {
             found.acknowledged.push(key.clone());
         } else {
-            found.missing.push(Gate { key: key.clone(), text: text.clone() });
+            found.missing.push(AdminGate { key: key.clone(), text: text.clone() });
         }
     }
     found
@@ -117,7 +121,7 @@ fn minor_of(key: &str) -> Option<Minor> {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AcknowledgeGate {
     /// The gate, with the text that the person was shown.
-    pub gate: Gate,
+    pub gate: AdminGate,
 }
 
 /// A gate that is acknowledged.
@@ -233,7 +237,7 @@ mod tests {
 
     #[test]
     fn an_approval_holds_only_for_the_text_that_was_shown() {
-        let gate = Gate { key: "ack-4.16-x".to_owned(), text: "Check A.".to_owned() };
+        let gate = AdminGate { key: "ack-4.16-x".to_owned(), text: "Check A.".to_owned() };
         let check = |there: &[(&str, &str)], expect: Option<&str>| {
             let gates = there.iter().map(|(key, text)| ((*key).to_owned(), (*text).to_owned())).collect();
             let verdict = AcknowledgeGate { gate: gate.clone() }.refuse_other_text(&gates);

@@ -11,7 +11,7 @@ use crate::condition::{offers_minor, updates_retrieved};
 use crate::rbac::{PATCH_VERSION, Permission, READ_VERSION, WAIT};
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::release::{Minor, Release};
-use crate::wait::{Wait, wait_for};
+use crate::wait::{WaitOptions, wait_for};
 
 /// Has the cluster follow a channel that its release is in.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -143,7 +143,7 @@ impl Activity for AwaitUpdatesRetrieved {
             let verdict = updates_retrieved(snapshot, &self.channel, self.offers.as_ref(), &self.accepted_risks);
             if verdict.is_met() { offers_minor(snapshot, self.minor, &self.accepted_risks).unwrap_or(verdict) } else { verdict }
         };
-        let seen = wait_for(&cx, Wait::default(), judge).await?;
+        let seen = wait_for(&cx, WaitOptions::default(), judge).await?;
         let recommended = seen.snapshot.version().into_iter().flat_map(ClusterVersion::recommended);
         let recommended = recommended.map(|release| release.version.clone()).collect();
         Ok(UpdatesRetrieved { recommended, evidence: seen.evidence })

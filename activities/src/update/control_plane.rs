@@ -11,7 +11,7 @@ use crate::condition::{Verdict, acceptance_limit, control_plane_done};
 use crate::rbac::{PATCH_VERSION, Permission, READ_VERSION, WAIT};
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::release::Release;
-use crate::wait::{Wait, wait_for};
+use crate::wait::{WaitOptions, wait_for};
 
 /// Reads what the cluster is asked to run and what it ran last: the facts by which a later request is recognised.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -21,7 +21,7 @@ pub struct ReadUpdateState {}
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UpdateState {
     /// The update asked for last.
-    pub asked: Option<AskedUpdate>,
+    pub asked: Option<RequestedRelease>,
     /// The newest entry of the history.
     pub head: Option<HistoryHead>,
     /// Counts the changes of the wish.
@@ -30,7 +30,7 @@ pub struct UpdateState {
 
 /// An update as it was asked for; either part may be empty.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct AskedUpdate {
+pub struct RequestedRelease {
     /// The version.
     pub version: String,
     /// The release image.
@@ -81,7 +81,7 @@ impl UpdateState {
     pub fn of(version: &ClusterVersion) -> Self {
         let asked = version.spec.desired_update.as_ref();
         Self {
-            asked: asked.map(|asked| AskedUpdate { version: asked.version.clone(), image: asked.image.clone() }),
+            asked: asked.map(|asked| RequestedRelease { version: asked.version.clone(), image: asked.image.clone() }),
             head: version.status.history.first().map(HistoryHead::of),
             generation: version.metadata.generation.unwrap_or_default(),
         }
@@ -151,9 +151,9 @@ impl Activity for RequestUpdate {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdateRequested, ActivityError> {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
         let evidence = match self.standing(&version) {
-            Standing::Ours(evidence) => evidence,
-            Standing::Foreign(evidence) => return Err(ActivityError::permanent("retargeted", evidence)),
-            Standing::Untouched(_) => {
+            UpdateRequestState::Ours(evidence) => evidence,
+            UpdateRequestState::Foreign(evidence) => return Err(ActivityError::permanent("retargeted", evidence)),
+            UpdateRequestState::Untouched(_) => {
                 let patch = Patch::Json(self.request(&version));
                 let asked: ClusterVersion = cx.world().patch(None, "version", &patch).await.map_err(retry_on_conflict)?;
                 format!("spec.desiredUpdate names it since generation {}", UpdateState::of(&asked).generation)
@@ -165,12 +165,12 @@ impl Activity for RequestUpdate {
     async fn check_outcome(&self, cx: ActivityContext<Cluster>) -> Result<OutcomeCheck<UpdateRequested>, ActivityError> {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
         Ok(match self.standing(&version) {
-            Standing::Ours(evidence) => {
+            UpdateRequestState::Ours(evidence) => {
                 let output = UpdateRequested { release: self.release.clone(), evidence: evidence.clone() };
                 OutcomeCheck::Happened { output, evidence }
             }
-            Standing::Untouched(evidence) => OutcomeCheck::DidNotHappen(evidence),
-            Standing::Foreign(evidence) => OutcomeCheck::CannotTell(evidence),
+            UpdateRequestState::Untouched(evidence) => OutcomeCheck::DidNotHappen(evidence),
+            UpdateRequestState::Foreign(evidence) => OutcomeCheck::CannotTell(evidence),
         })
     }
 }
@@ -190,7 +190,7 @@ impl ClusterActivity for RequestUpdate {
 
 /// How the cluster's wish stands to a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Standing {
+enum UpdateRequestState {
     /// It has the request.
     Ours(String),
     /// It is as it was before.
@@ -200,26 +200,26 @@ enum Standing {
 }
 
 impl RequestUpdate {
-    fn standing(&self, version: &ClusterVersion) -> Standing {
+    fn standing(&self, version: &ClusterVersion) -> UpdateRequestState {
         let image = &self.release.image;
         let now = UpdateState::of(version);
         if now.asked.as_ref().is_some_and(|asked| asked.image == *image) {
-            return Standing::Ours(format!("spec.desiredUpdate names {image}"));
+            return UpdateRequestState::Ours(format!("spec.desiredUpdate names {image}"));
         }
         if self.entries_since(version).any(|entry| entry.image == *image) {
-            return Standing::Ours(format!("the history has {image}"));
+            return UpdateRequestState::Ours(format!("the history has {image}"));
         }
         if version.status.desired.image == *image {
-            return Standing::Ours(format!("status.desired names {image}"));
+            return UpdateRequestState::Ours(format!("status.desired names {image}"));
         }
         if now.asked == self.seen.asked {
             let asked = now.asked.map_or_else(|| "nothing".to_owned(), |asked| format!("{} {}", asked.version, asked.image));
-            return Standing::Untouched(format!("spec.desiredUpdate names {} as before", asked.trim()));
+            return UpdateRequestState::Untouched(format!("spec.desiredUpdate names {} as before", asked.trim()));
         }
-        let shown = |asked: &Option<AskedUpdate>| {
+        let shown = |asked: &Option<RequestedRelease>| {
             asked.as_ref().map_or_else(|| "nothing".to_owned(), |asked| format!("{} {}", asked.version, asked.image))
         };
-        Standing::Foreign(format!(
+        UpdateRequestState::Foreign(format!(
             "someone else changed the requested update: spec.desiredUpdate was {}, now it is {}; find out who, then plan again",
             shown(&self.seen.asked).trim(),
             shown(&now.asked).trim()
@@ -298,11 +298,11 @@ impl Activity for AwaitControlPlane {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ControlPlaneUpdated, ActivityError> {
-        let mut take_up = TakeUp::default();
+        let mut take_up = UpdateAcceptance::default();
         let judge = |snapshot: &Snapshot| {
             take_up.late(snapshot, &self.release, cx.now()).unwrap_or_else(|| control_plane_done(snapshot, &self.release))
         };
-        let seen = wait_for(&cx, Wait::default(), judge).await?;
+        let seen = wait_for(&cx, WaitOptions::default(), judge).await?;
         let entry = seen.snapshot.version().and_then(|version| version.status.history.first());
         // Now the cluster knows the version of an image that was asked for by digest alone.
         let told = entry.and_then(|entry| entry.version.parse().ok()).filter(|_| !self.release.is_named());
@@ -331,11 +331,11 @@ impl ClusterActivity for AwaitControlPlane {
 
 /// Measures how long a request is left lying; by our own clock, since nothing in the cluster dates the request.
 #[derive(Default)]
-struct TakeUp {
+struct UpdateAcceptance {
     since: Option<Timestamp>,
 }
 
-impl TakeUp {
+impl UpdateAcceptance {
     fn late(&mut self, snapshot: &Snapshot, release: &Release, now: Timestamp) -> Option<Verdict> {
         let version = snapshot.version()?;
         let asked = version.spec.desired_update.as_ref().is_some_and(|asked| asked.image == release.image);

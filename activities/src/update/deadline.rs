@@ -96,7 +96,7 @@ impl Activity for ReadDeadlines {
                 signer => signers.extend(signer?),
             }
         }
-        Ok(deadlines(&Facts { version, pools, signers, paused: self.paused }))
+        Ok(deadlines(&DeadlineFacts { version, pools, signers, paused: self.paused }))
     }
 }
 
@@ -118,7 +118,7 @@ pub(crate) fn signer_permissions() -> [Permission; 3] {
 }
 
 /// What deadlines are reckoned from.
-struct Facts {
+struct DeadlineFacts {
     version: ClusterVersion,
     pools: Vec<MachineConfigPool>,
     signers: Vec<TlsSecret>,
@@ -143,7 +143,7 @@ pub(crate) const SIGNERS: [(&str, &str, &str); 3] = [
 ];
 
 /// Every deadline that follows from the facts, the earliest first.
-fn deadlines(facts: &Facts) -> Vec<Deadline> {
+fn deadlines(facts: &DeadlineFacts) -> Vec<Deadline> {
     let mut paused = facts.paused.clone();
     let known: Vec<PoolName> = paused.iter().map(|pool| pool.pool.clone()).collect();
     let found = facts.pools.iter().filter(|pool| pool.spec.paused && !known.contains(&pool.name().into()));

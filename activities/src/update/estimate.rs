@@ -155,7 +155,7 @@ mod tests {
     use std::time::Duration;
 
     use serde_json::json;
-    use windlass_cluster::testing::{Server, VERSIONS, attempt};
+    use windlass_cluster::testing::{FakeApiServer, VERSIONS, attempt};
 
     use super::*;
 
@@ -234,7 +234,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn estimates_are_read_from_the_cluster() {
-        let server = Server::healthy();
+        let server = FakeApiServer::healthy();
         let updates: Vec<_> = [60, 60, 60, 60, 90, 1].map(|minutes| entry(minutes, "Completed")).into();
         server.edit(VERSIONS, "version", |version| version["status"]["history"] = updates.into());
         let platform =

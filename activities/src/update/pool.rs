@@ -13,7 +13,7 @@ use crate::condition::{Verdict, pool_rolled_out};
 use crate::rbac::{LIST_OS_CONFIGS, LIST_POOLS, MACHINE_CONFIG, Permission, WAIT, on};
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::image_mode::ImageMode;
-use crate::wait::{Wait, wait_for};
+use crate::wait::{WaitOptions, wait_for};
 
 /// The operator renders the configurations of all pools before it calls itself updated, so a pool whose target is
 /// still the old one after this long has nothing to roll out.
@@ -43,12 +43,12 @@ pub struct PoolState {
     pub required: bool,
     /// Who paused it, if it is paused and the server knows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pause: Option<Pause>,
+    pub pause: Option<PoolPause>,
 }
 
 /// A pause as the server keeps it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Pause {
+pub struct PoolPause {
     /// The program that wrote it: `kubectl-patch`.
     pub by: String,
     /// When that was, or later.
@@ -92,7 +92,7 @@ impl PoolState {
             nodes: u32::try_from(pool.status.machine_count).unwrap_or_default(),
             max_unavailable,
             required: pool.is_required_for_upgrade(),
-            pause: pool.paused_by().map(|(by, since)| Pause { by: by.to_owned(), since }),
+            pause: pool.paused_by().map(|(by, since)| PoolPause { by: by.to_owned(), since }),
         }
     }
 }
@@ -403,8 +403,8 @@ impl Activity for AwaitPool {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoolRolledOut, ActivityError> {
-        let mut rollout = Rollout { input: self, began: cx.now(), targets: Vec::new() };
-        let seen = wait_for(&cx, Wait::default(), |snapshot| rollout.judge(snapshot, cx.now())).await?;
+        let mut rollout = RolloutTracker { input: self, began: cx.now(), targets: Vec::new() };
+        let seen = wait_for(&cx, WaitOptions::default(), |snapshot| rollout.judge(snapshot, cx.now())).await?;
         let Some(pool) = seen.snapshot.pool(&rollout.input.pool) else {
             return Err(ActivityError::transient("not-found", format!("pool {} no longer exists", rollout.input.pool)));
         };
@@ -426,13 +426,13 @@ impl ClusterActivity for AwaitPool {
 }
 
 /// A pool on its way, with the targets it had.
-struct Rollout {
+struct RolloutTracker {
     input: AwaitPool,
     began: Timestamp,
     targets: Vec<RenderedConfig>,
 }
 
-impl Rollout {
+impl RolloutTracker {
     fn judge(&mut self, snapshot: &Snapshot, now: Timestamp) -> Verdict {
         let nothing_to_do = now.since(self.began) >= RENDER_LIMIT;
         let was = self.input.was.as_ref().filter(|_| !nothing_to_do);
@@ -486,7 +486,7 @@ mod tests {
     fn a_target_that_moves_is_followed_and_said() {
         let mut snapshot = healthy();
         let input = AwaitPool { pool: "worker".into(), was: Some("rendered-worker-r0".into()) };
-        let mut rollout = Rollout { input, began: at(0), targets: Vec::new() };
+        let mut rollout = RolloutTracker { input, began: at(0), targets: Vec::new() };
         let mut check = |config: &str, minute: i64, last_reason: Option<&str>| {
             pool(&mut snapshot, "worker", |pool| pool.spec.configuration.name = config.to_owned());
             let verdict = rollout.judge(&snapshot, at(minute));
@@ -513,7 +513,7 @@ mod tests {
     fn a_pool_with_nothing_to_roll_out_is_let_through_after_a_while() {
         let snapshot = healthy();
         let input = AwaitPool { pool: "worker".into(), was: Some("rendered-worker-r0".into()) };
-        let mut rollout = Rollout { input, began: at(0), targets: Vec::new() };
+        let mut rollout = RolloutTracker { input, began: at(0), targets: Vec::new() };
         assert!(!rollout.judge(&snapshot, at(9)).is_met());
         assert!(rollout.judge(&snapshot, at(10)).is_met());
     }

@@ -3,12 +3,12 @@
 use http::Method;
 use serde_json::{Value, json};
 use windlass_cluster::Cluster;
-use windlass_cluster::testing::{Fault, POOLS, Server, VERSIONS, attempt, run};
+use windlass_cluster::testing::{FakeApiServer, Fault, POOLS, VERSIONS, attempt, run};
 use windlass_cluster::views::{ConfigMap, MachineHealthCheck, NodeHealthCheck};
 use windlass_engine::{Activity, FailureKind, OutcomeCheck};
 
 use crate::testing::release;
-use crate::update::admin_ack::{AcknowledgeGate, Gate, GateAcknowledged};
+use crate::update::admin_ack::{AcknowledgeGate, AdminGate, GateAcknowledged};
 use crate::update::channel::SetChannel;
 use crate::update::control_plane::{RequestUpdate, UpdateState};
 use crate::update::machine_health::{HealthCheckResumed, PauseHealthCheck, ResumeHealthCheck};
@@ -18,8 +18,8 @@ use crate::update::pool::{PausePool, PoolReturned, ReleasePool, ReturnPool};
 const CHECKS: &str = "/apis/machine.openshift.io/v1beta1/namespaces/openshift-machine-api/machinehealthchecks";
 const ACKS: &str = "/api/v1/namespaces/openshift-config/configmaps";
 
-fn server() -> Server {
-    let server = Server::healthy();
+fn server() -> FakeApiServer {
+    let server = FakeApiServer::healthy();
     for name in ["workers", "machine-api-termination-handler"] {
         let check = json!({"metadata": {"name": name, "namespace": "openshift-machine-api"}, "spec": {}});
         server.put(&serde_json::from_value::<MachineHealthCheck>(check).unwrap());
@@ -31,16 +31,16 @@ fn server() -> Server {
 }
 
 fn gate() -> AcknowledgeGate {
-    AcknowledgeGate { gate: Gate { key: "ack-4.16-x".to_owned(), text: "Check.".to_owned() } }
+    AcknowledgeGate { gate: AdminGate { key: "ack-4.16-x".to_owned(), text: "Check.".to_owned() } }
 }
 
-fn request(server: &Server) -> RequestUpdate {
+fn request(server: &FakeApiServer) -> RequestUpdate {
     let version = serde_json::from_value(server.read(VERSIONS, "version")).unwrap();
     RequestUpdate { release: release("4.17.9"), seen: UpdateState::of(&version), accepted_risks: Vec::new() }
 }
 
 /// Runs an activity whose goal may simply be stated again, with its first write failing, until it ends well.
-async fn declared<A: Activity<World = Cluster>>(activity: A, server: &Server, fault: Fault) -> A::Output {
+async fn declared<A: Activity<World = Cluster>>(activity: A, server: &FakeApiServer, fault: Fault) -> A::Output {
     let cluster = server.cluster().await;
     server.fail_next(&Method::PATCH, fault);
     let (cx, _) = attempt(&cluster);
@@ -52,7 +52,7 @@ async fn declared<A: Activity<World = Cluster>>(activity: A, server: &Server, fa
 #[tokio::test(start_paused = true)]
 async fn a_stated_goal_is_reached_once_whatever_reply_is_lost() {
     for (fault, writes) in [(Fault::ResetBefore, 1), (Fault::ResetAfter, 1), (Fault::Code(504), 1)] {
-        let check = |server: &Server| assert_eq!(server.writes().len(), writes, "{fault:?}: {:?}", server.writes());
+        let check = |server: &FakeApiServer| assert_eq!(server.writes().len(), writes, "{fault:?}: {:?}", server.writes());
 
         let pausing = server();
         declared(PausePool { pool: "worker".into(), even_required: false }, &pausing, fault).await;
@@ -109,7 +109,7 @@ async fn a_goal_that_is_reached_already_writes_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn an_update_in_doubt_is_found_by_its_probe() {
-    let check = async |fault: Option<Fault>, meddle: &dyn Fn(&Server), expect: &str| {
+    let check = async |fault: Option<Fault>, meddle: &dyn Fn(&FakeApiServer), expect: &str| {
         let server = server();
         let cluster = server.cluster().await;
         let request = request(&server);
@@ -132,7 +132,7 @@ async fn an_update_in_doubt_is_found_by_its_probe() {
     check(Some(Fault::ResetAfter), &|_| {}, happened).await;
     check(Some(Fault::ResetBefore), &|_| {}, "did not happen: spec.desiredUpdate names nothing as before").await;
     check(Some(Fault::Silence), &|_| {}, "did not happen: spec.desiredUpdate names nothing as before").await;
-    let meddle = |server: &Server| {
+    let meddle = |server: &FakeApiServer| {
         let other = json!({"version": "4.17.10", "image": "other"});
         server.edit(VERSIONS, "version", |version| version["spec"]["desiredUpdate"] = other);
     };

@@ -15,15 +15,15 @@ use crate::rbac::{LIST_HEALTH_CHECKS, Permission, WAIT};
 use crate::text::requests::ASSUMED;
 use crate::update::machine_health::{described, health_checks, is_ours};
 use crate::update::release::{Minor, Release};
-use crate::wait::{Wait, wait_for};
+use crate::wait::{WaitOptions, wait_for};
 
 /// Operators flap after a rollout; three good samples half a minute apart are what the vendor's own playbooks ask for.
-pub(crate) const SETTLED: Wait = Wait {
+pub(crate) const SETTLED: WaitOptions = WaitOptions {
     samples: 3,
     spacing: Duration::from_secs(30),
     outage_budget: crate::wait::OUTAGE_BUDGET,
     alone: false,
-    told_elsewhere: false,
+    outage_reported_elsewhere: false,
 };
 
 /// Waits until the cluster is healthy several times in a row.

@@ -7,34 +7,34 @@ use windlass_cluster::views::{Budget, Pod};
 use windlass_cluster::{CallError, Cluster, NodeName, Query, Snapshot};
 use windlass_engine::Timestamp;
 
-use crate::condition::{Concern, Evictions, HeldPods, Reason, evictions, held_together, namespaces_left};
+use crate::condition::{BlockedEvictions, Concern, Evictions, Reason, evictions, held_together, namespaces_left};
 
 /// When a drain is looked into for the first time: most pods need up to half a minute to end.
-const FIRST_LOOK: Duration = Duration::from_secs(30);
+const FIRST_POLL: Duration = Duration::from_secs(30);
 /// The distance of later looks at most.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5 * 60);
 /// How many nodes are looked at in one go; a look is a handful of calls.
-const LOOKS_AT_ONCE: usize = 3;
+const CONCURRENT_READS: usize = 3;
 /// With pods in more namespaces than these, the budgets of all namespaces are listed in one go.
 const FEW_NAMESPACES: usize = 3;
 
 /// What is known of each drain that goes on.
 #[derive(Default)]
-pub(super) struct Drains {
-    looks: BTreeMap<NodeName, Look>,
+pub(super) struct DrainTracker {
+    looks: BTreeMap<NodeName, DrainObservation>,
 }
 
-struct Look {
+struct DrainObservation {
     since: Timestamp,
     next: Timestamp,
     pause: Duration,
     found: Vec<Reason>,
-    held: Option<HeldPods>,
+    held: Option<BlockedEvictions>,
 }
 
-impl Look {
+impl DrainObservation {
     fn new(since: Timestamp, now: Timestamp) -> Self {
-        Self { since, next: since.plus(FIRST_LOOK).max(now), pause: FIRST_LOOK, found: Vec::new(), held: None }
+        Self { since, next: since.plus(FIRST_POLL).max(now), pause: FIRST_POLL, found: Vec::new(), held: None }
     }
 
     /// Takes in what was found; the next look is twice as far, or when a pod is about to be stuck.
@@ -48,7 +48,7 @@ impl Look {
     }
 }
 
-impl Drains {
+impl DrainTracker {
     /// Looks at those of the drains named in `reasons` that are due, and says what holds them up.
     pub(super) async fn look(&mut self, cluster: &Cluster, snapshot: &Snapshot, reasons: &[Reason]) -> Vec<Reason> {
         let now = snapshot.now;
@@ -105,16 +105,16 @@ impl Drains {
         self.looks.retain(|node, look| named.contains(&node) && since(node) == Some(look.since));
         for node in named {
             if let Some(since) = since(node) {
-                self.looks.entry(node.clone()).or_insert_with(|| Look::new(since, snapshot.now));
+                self.looks.entry(node.clone()).or_insert_with(|| DrainObservation::new(since, snapshot.now));
             }
         }
     }
 
     /// The nodes to look at now, those that wait the longest first.
     fn due(&self, now: Timestamp) -> Vec<NodeName> {
-        let mut due: Vec<(&NodeName, &Look)> = self.looks.iter().filter(|(_, look)| look.next <= now).collect();
+        let mut due: Vec<(&NodeName, &DrainObservation)> = self.looks.iter().filter(|(_, look)| look.next <= now).collect();
         due.sort_by_key(|(_, look)| look.next);
-        due.into_iter().take(LOOKS_AT_ONCE).map(|(node, _)| node.clone()).collect()
+        due.into_iter().take(CONCURRENT_READS).map(|(node, _)| node.clone()).collect()
     }
 }
 
@@ -142,7 +142,7 @@ mod tests {
 
     #[test]
     fn looks_come_soon_and_then_at_growing_distance() {
-        let mut look = Look::new(at(0), at(0));
+        let mut look = DrainObservation::new(at(0), at(0));
         let mut seconds = Vec::new();
         for _ in 0..7 {
             let now = look.next;
@@ -151,9 +151,9 @@ mod tests {
         }
         assert_eq!(seconds, [30, 60, 120, 240, 480, 780, 1080]);
         // A drain that went on before the wait began is looked into at once.
-        assert_eq!(Look::new(at(-20), at(0)).next, at(0));
+        assert_eq!(DrainObservation::new(at(-20), at(0)).next, at(0));
         // A pod that is about to be stuck is not waited for longer than that.
-        let mut late = Look { pause: LONGEST_PAUSE, ..Look::new(at(-20), at(0)) };
+        let mut late = DrainObservation { pause: LONGEST_PAUSE, ..DrainObservation::new(at(-20), at(0)) };
         late.note(Evictions { look_again_at: Some(at(2)), ..Evictions::default() }, at(0));
         assert_eq!(late.next, at(2));
     }
@@ -166,9 +166,9 @@ mod tests {
         snapshot.draining_since = std::sync::Arc::new(begun.collect());
         let reason = |name: &String| Reason::waiting("", "").graded(Concern::Draining(NodeName::new(name)));
         let mut reasons: Vec<Reason> = names.iter().map(reason).collect();
-        let mut drains = Drains::default();
+        let mut drains = DrainTracker::default();
         drains.follow(&snapshot, &reasons);
-        assert_eq!(drains.due(at(0)).len(), LOOKS_AT_ONCE);
+        assert_eq!(drains.due(at(0)).len(), CONCURRENT_READS);
         assert_eq!(drains.pause(at(0)), Some(Duration::ZERO));
         reasons.truncate(1);
         drains.follow(&snapshot, &reasons);

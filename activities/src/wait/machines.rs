@@ -20,7 +20,7 @@ const FEW: usize = 3;
 
 /// What is known of machines.
 #[derive(Default)]
-pub(super) struct Machines {
+pub(super) struct MachineTracker {
     next: Option<Timestamp>,
     off: bool,
     wanted: bool,
@@ -29,7 +29,7 @@ pub(super) struct Machines {
     deleted: BTreeSet<String>,
 }
 
-impl Machines {
+impl MachineTracker {
     /// Looks for machines that are being deleted, if a node is away.
     pub(super) async fn look(&mut self, cluster: &Cluster, snapshot: &Snapshot) -> Vec<Reason> {
         let away = away(snapshot);
@@ -105,7 +105,7 @@ fn deleted(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
 mod tests {
     use serde_json::json;
     use windlass_cluster::testing::fixtures::{at, healthy, node};
-    use windlass_cluster::testing::{Fault, Server};
+    use windlass_cluster::testing::{FakeApiServer, Fault};
 
     use super::*;
 
@@ -125,11 +125,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_machine_that_is_being_deleted_is_named_with_its_node() {
-        let server = Server::healthy();
+        let server = FakeApiServer::healthy();
         server.put(&machine("m-0", true));
         server.put(&machine("m-1", false));
         let cluster = server.cluster().await;
-        let mut machines = Machines::default();
+        let mut machines = MachineTracker::default();
         assert_eq!(machines.look(&cluster, &healthy()).await, []);
         let told: Vec<String> = machines.look(&cluster, &away()).await.iter().map(ToString::to_string).collect();
         let expect = "!! machine m-0 is being deleted (node worker-0); the usual cause is a machine health check that is not \
@@ -145,10 +145,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_cluster_without_machines_is_not_asked_again_and_a_missing_permission_is_said() {
-        let server = Server::healthy();
+        let server = FakeApiServer::healthy();
         let cluster = server.cluster().await;
         let check = async |expect: &[&str]| {
-            let mut machines = Machines::default();
+            let mut machines = MachineTracker::default();
             let told: Vec<String> = machines.look(&cluster, &away()).await.iter().map(ToString::to_string).collect();
             assert_eq!(told, expect);
             let asked = server.requests().len();

@@ -21,7 +21,7 @@ const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
 
 /// How a wait is to be done.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Wait {
+pub struct WaitOptions {
     /// How often in a row the condition must hold.
     pub samples: u32,
     /// How far apart these samples are.
@@ -31,22 +31,22 @@ pub struct Wait {
     /// Whether only the condition is told of, and nothing that is noticed beside it: where everything else is expected to be down.
     pub alone: bool,
     /// Whether somebody else says that the API server is away, with what else is seen meanwhile.
-    pub told_elsewhere: bool,
+    pub outage_reported_elsewhere: bool,
 }
 
 /// Outside a declared outage an API server is back within a few minutes; half an hour covers the reboot of a
 /// control-plane node that answers for the address.
 pub const OUTAGE_BUDGET: Duration = Duration::from_secs(30 * 60);
 
-impl Default for Wait {
+impl Default for WaitOptions {
     fn default() -> Self {
-        Self { samples: 1, spacing: Duration::ZERO, outage_budget: OUTAGE_BUDGET, alone: false, told_elsewhere: false }
+        Self { samples: 1, spacing: Duration::ZERO, outage_budget: OUTAGE_BUDGET, alone: false, outage_reported_elsewhere: false }
     }
 }
 
 /// What a wait saw when its condition was met.
 #[derive(Clone, Debug)]
-pub struct Seen {
+pub struct WaitOutcome {
     /// What the condition said.
     pub evidence: String,
     /// The picture it judged.
@@ -56,9 +56,9 @@ pub struct Seen {
 /// Waits until `judge` says met; its failures end the attempt for good.
 pub async fn wait_for(
     cx: &ActivityContext<Cluster>,
-    wait: Wait,
+    wait: WaitOptions,
     mut judge: impl FnMut(&Snapshot) -> Verdict + Send,
-) -> Result<Seen, ActivityError> {
+) -> Result<WaitOutcome, ActivityError> {
     wait_boxed(cx, wait, &mut judge).await
 }
 
@@ -67,36 +67,40 @@ type Predicate<'a> = dyn FnMut(&Snapshot) -> Verdict + Send + 'a;
 /// Compiles the loop once for all conditions, and keeps its state out of the callers' futures.
 fn wait_boxed<'a>(
     cx: &'a ActivityContext<Cluster>,
-    wait: Wait,
+    wait: WaitOptions,
     judge: &'a mut Predicate<'a>,
-) -> BoxFuture<'a, Result<Seen, ActivityError>> {
+) -> BoxFuture<'a, Result<WaitOutcome, ActivityError>> {
     Box::pin(wait_loop(cx, wait, judge))
 }
 
-async fn wait_loop(cx: &ActivityContext<Cluster>, wait: Wait, judge: &mut Predicate<'_>) -> Result<Seen, ActivityError> {
-    let mut pictures = cx.world().snapshots();
+async fn wait_loop(
+    cx: &ActivityContext<Cluster>,
+    wait: WaitOptions,
+    judge: &mut Predicate<'_>,
+) -> Result<WaitOutcome, ActivityError> {
+    let mut snapshots = cx.world().snapshots();
     let mut samples = Samples::default();
     let mut reporter = Reporter::new(cx);
     loop {
-        let mut snapshot = pictures.borrow_and_update().clone();
+        let mut snapshot = snapshots.borrow_and_update().clone();
         snapshot.now = cx.world().time();
         let mut pause = SAFETY_CHECK;
         let current = cx.world().is_current(&snapshot);
         match followed(&snapshot, current, wait.outage_budget, cx.now()) {
-            Followed::GiveUp(error) => return Err(error),
-            Followed::No(_) if wait.told_elsewhere && matches!(snapshot.api(), ApiState::Lost { .. }) => {
+            SnapshotReadiness::GiveUp(error) => return Err(error),
+            SnapshotReadiness::No(_) if wait.outage_reported_elsewhere && matches!(snapshot.api(), ApiState::Lost { .. }) => {
                 samples = Samples::default();
-                reporter.hush();
+                reporter.clear_report();
             }
-            Followed::Reading => {
+            SnapshotReadiness::Reading => {
                 samples = Samples::default();
-                reporter.say("reading the state of the cluster".to_owned());
+                reporter.report_progress("reading the state of the cluster".to_owned());
             }
-            Followed::No(reason) => {
+            SnapshotReadiness::No(reason) => {
                 samples = Samples::default();
                 reporter.give(&[reason]);
             }
-            Followed::Yes => match (judge(&snapshot), reporter.compare(&snapshot)) {
+            SnapshotReadiness::Yes => match (judge(&snapshot), reporter.compare(&snapshot)) {
                 (Verdict::Failed { code, message }, _) => return Err(ActivityError::permanent(code, message)),
                 (verdict @ Verdict::NotYet { .. }, _) if wait.alone => {
                     samples = Samples::default();
@@ -109,15 +113,15 @@ async fn wait_loop(cx: &ActivityContext<Cluster>, wait: Wait, judge: &mut Predic
                 }
                 (Verdict::Met { evidence }, _) => {
                     if samples.count(&wait, cx.now()) {
-                        return Ok(Seen { evidence: reporter.with_troubles(evidence), snapshot });
+                        return Ok(WaitOutcome { evidence: reporter.with_troubles(evidence), snapshot });
                     }
                     pause = wait.spacing;
-                    reporter.say(format!("{evidence}; sample {} of {}", samples.taken, wait.samples));
+                    reporter.report_progress(format!("{evidence}; sample {} of {}", samples.taken, wait.samples));
                 }
             },
         }
         tokio::select! {
-            changed = pictures.changed() => if changed.is_err() {
+            changed = snapshots.changed() => if changed.is_err() {
                 return Err(ActivityError::transient("watch-ended", "the watches have ended"));
             },
             () = cx.sleep(pause) => reporter.beat(),
@@ -129,33 +133,33 @@ async fn wait_loop(cx: &ActivityContext<Cluster>, wait: Wait, judge: &mut Predic
 const LONGEST_REBOOT: Duration = Duration::from_secs(15 * 60);
 
 /// Whether a picture may be judged.
-enum Followed {
+enum SnapshotReadiness {
     Yes,
     Reading,
     No(Reason),
     GiveUp(ActivityError),
 }
 
-fn followed(snapshot: &Snapshot, current: bool, budget: Duration, now: Timestamp) -> Followed {
+fn followed(snapshot: &Snapshot, current: bool, budget: Duration, now: Timestamp) -> SnapshotReadiness {
     match snapshot.api() {
-        ApiState::Reachable if current => Followed::Yes,
-        ApiState::Reachable | ApiState::Reading => Followed::Reading,
-        ApiState::Forbidden { error } => Followed::GiveUp(ActivityError::permanent("forbidden", error)),
+        ApiState::Reachable if current => SnapshotReadiness::Yes,
+        ApiState::Reachable | ApiState::Reading => SnapshotReadiness::Reading,
+        ApiState::Forbidden { error } => SnapshotReadiness::GiveUp(ActivityError::permanent("forbidden", error)),
         // A person has to act; however long that takes, nothing is lost.
         ApiState::LoginEnded { since, error } => {
             let what = error.strip_prefix("the login ").unwrap_or(&error);
-            Followed::No(Reason::waiting("the login", what).since(Some(since)).graded(Concern::Broken))
+            SnapshotReadiness::No(Reason::waiting("the login", what).since(Some(since)).graded(Concern::Broken))
         }
         ApiState::Lost { since, error } if now.since(since) >= budget => {
             let minutes = budget.as_secs() / 60;
             let message = format!("the API server has not answered for more than {minutes} min: {error}");
-            Followed::GiveUp(ActivityError::transient("api-lost", message))
+            SnapshotReadiness::GiveUp(ActivityError::transient("api-lost", message))
         }
         ApiState::Lost { since, error } => {
             let minutes = budget.as_secs() / 60;
             let what = format!("does not answer, waiting up to {minutes} min for it: {error}");
             let concern = if now.since(since) < LONGEST_REBOOT { Concern::Waiting } else { Concern::Broken };
-            Followed::No(Reason::waiting("the API server", what).since(Some(since)).graded(concern))
+            SnapshotReadiness::No(Reason::waiting("the API server", what).since(Some(since)).graded(concern))
         }
     }
 }
@@ -169,7 +173,7 @@ struct Samples {
 
 impl Samples {
     /// Takes a good sample if it is time for one; true when it was the last that is needed.
-    fn count(&mut self, wait: &Wait, now: Timestamp) -> bool {
+    fn count(&mut self, wait: &WaitOptions, now: Timestamp) -> bool {
         if self.last.is_none_or(|last| now.since(last) >= wait.spacing) {
             self.taken += 1;
             self.last = Some(now);

@@ -6,9 +6,9 @@ use std::time::Duration;
 use windlass_cluster::{Cluster, Snapshot};
 use windlass_engine::{ActivityContext, Timestamp};
 
-use super::drains::Drains;
-use super::machines::Machines;
-use crate::condition::{Asides, HELD_UP, Reason, Severity, Verdict, WaitReport, merged, rollouts, told};
+use super::drains::DrainTracker;
+use super::machines::MachineTracker;
+use crate::condition::{Diagnostics, HELD_UP, Reason, Severity, Verdict, WaitReport, merged, rollouts, summarize_reasons};
 use crate::update::estimate::span;
 
 /// Reports what is waited for when that changes, and now and then all the same, so that the attempt counts as alive.
@@ -16,16 +16,16 @@ pub(super) struct Reporter<'a> {
     cx: &'a ActivityContext<Cluster>,
     said: String,
     report: WaitReport,
-    asides: Asides,
-    drains: Drains,
-    machines: Machines,
+    diagnostics: Diagnostics,
+    drains: DrainTracker,
+    machines: MachineTracker,
     began: Timestamp,
     /// Problems that there were, by their subject.
-    troubles: BTreeMap<String, Trouble>,
+    troubles: BTreeMap<String, WaitProblem>,
 }
 
 /// A problem that held a wait up, whether or not it still does.
-struct Trouble {
+struct WaitProblem {
     text: String,
     since: Timestamp,
     until: Timestamp,
@@ -40,9 +40,9 @@ impl<'a> Reporter<'a> {
             cx,
             said: String::new(),
             report: WaitReport::default(),
-            asides: Asides::default(),
-            drains: Drains::default(),
-            machines: Machines::default(),
+            diagnostics: Diagnostics::default(),
+            drains: DrainTracker::default(),
+            machines: MachineTracker::default(),
             began: cx.now(),
             troubles: BTreeMap::new(),
         }
@@ -52,7 +52,7 @@ impl<'a> Reporter<'a> {
     pub(super) fn with_troubles(&self, evidence: String) -> String {
         let lasting = self.troubles.values().filter(|trouble| trouble.until.since(trouble.since) >= WORTH_A_LINE);
         let line =
-            |trouble: &Trouble| format!("{HELD_UP}{}: {}", span(trouble.until.since(trouble.since).as_secs()), trouble.text);
+            |trouble: &WaitProblem| format!("{HELD_UP}{}: {}", span(trouble.until.since(trouble.since).as_secs()), trouble.text);
         std::iter::once(evidence).chain(lasting.map(line)).collect::<Vec<_>>().join("\n")
     }
 
@@ -61,20 +61,20 @@ impl<'a> Reporter<'a> {
         for finding in report.findings.iter().filter(|finding| finding.severity == Severity::Problem) {
             let subject = finding.text.split(':').next().unwrap_or_default().to_owned();
             let since = finding.since.unwrap_or(now).max(self.began);
-            let trouble = self.troubles.entry(subject).or_insert_with(|| Trouble { text: String::new(), since, until: now });
+            let trouble = self.troubles.entry(subject).or_insert_with(|| WaitProblem { text: String::new(), since, until: now });
             trouble.text.clone_from(&finding.text);
             trouble.until = now;
         }
     }
 
     /// Reports something that no reason stands for.
-    pub(super) fn say(&mut self, text: String) {
+    pub(super) fn report_progress(&mut self, text: String) {
         self.send(text, WaitReport::default());
     }
 
     /// Reports reasons, the gravest first.
     pub(super) fn give(&mut self, reasons: &[Reason]) {
-        self.send(told(reasons).join(";\n"), WaitReport::of(reasons));
+        self.send(summarize_reasons(reasons).join(";\n"), WaitReport::of(reasons));
     }
 
     fn send(&mut self, text: String, report: WaitReport) {
@@ -86,7 +86,7 @@ impl<'a> Reporter<'a> {
     }
 
     /// Says nothing until there is something new: somebody else speaks.
-    pub(super) fn hush(&mut self) {
+    pub(super) fn clear_report(&mut self) {
         self.said.clear();
     }
 
@@ -98,7 +98,7 @@ impl<'a> Reporter<'a> {
 
     /// Compares the picture with those before it; every picture must pass here, or a change goes unseen.
     pub(super) fn compare(&mut self, snapshot: &Snapshot) -> Vec<Reason> {
-        self.asides.look(snapshot)
+        self.diagnostics.look(snapshot)
     }
 
     /// Says why the condition does not hold yet, with what was noticed beside it.
@@ -108,7 +108,7 @@ impl<'a> Reporter<'a> {
         let each = merged(verdict.reasons(), noticed);
         let reasons = self.drains.gathered(&each);
         let report = WaitReport { rollouts: rollouts(snapshot, &each), ..WaitReport::of(&reasons) };
-        self.send(told(&reasons).join(";\n"), report);
+        self.send(summarize_reasons(&reasons).join(";\n"), report);
     }
 
     /// How long until something is to be looked at, if anything is.

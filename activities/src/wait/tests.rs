@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use serde_json::json;
-use windlass_cluster::testing::{Fault, NODES, OPERATORS, POOLS, Said, Server, attempt};
+use windlass_cluster::testing::{FakeApiServer, Fault, NODES, OPERATORS, POOLS, ProgressLog, attempt};
 use windlass_cluster::views::MachineConfigPool;
 use windlass_engine::{Activity as _, FailureKind};
 
@@ -9,8 +9,13 @@ use super::*;
 use crate::condition::{operators_healthy, pool_paused};
 
 /// Waits for healthy operators on a server whose `dns` is degraded, while `script` happens to it.
-async fn check(wait: Wait, script: impl AsyncFnOnce(&Server), expect: Result<&str, &str>, expect_said: &[&str]) -> Duration {
-    let server = Server::healthy();
+async fn check(
+    wait: WaitOptions,
+    script: impl AsyncFnOnce(&FakeApiServer),
+    expect: Result<&str, &str>,
+    expect_said: &[&str],
+) -> Duration {
+    let server = FakeApiServer::healthy();
     degrade(&server, "True");
     let cluster = server.cluster().await;
     let (cx, said) = attempt(&cluster);
@@ -25,16 +30,16 @@ async fn check(wait: Wait, script: impl AsyncFnOnce(&Server), expect: Result<&st
     began.elapsed()
 }
 
-fn texts(said: &Said) -> Vec<String> {
+fn texts(said: &ProgressLog) -> Vec<String> {
     // How long the lists take is not ours to say, and with a quick server they are there before the wait looks.
     said.lock().unwrap().iter().filter(|text| *text != READING).cloned().collect()
 }
 
-fn degrade(server: &Server, status: &str) {
+fn degrade(server: &FakeApiServer, status: &str) {
     server.edit(OPERATORS, "dns", |dns| dns["status"]["conditions"][2]["status"] = json!(status));
 }
 
-fn recover_unseen(server: &Server) {
+fn recover_unseen(server: &FakeApiServer) {
     server.edit_unseen(OPERATORS, "dns", |dns| dns["status"]["conditions"][2]["status"] = json!("False"));
 }
 
@@ -44,14 +49,14 @@ const HEALTHY: Result<&str, &str> = Ok("4 operators available, not progressing, 
 
 #[tokio::test(start_paused = true)]
 async fn a_change_wakes_the_wait_at_once() {
-    let took = check(Wait::default(), async |server| degrade(server, "False"), HEALTHY, &[DEGRADED]).await;
+    let took = check(WaitOptions::default(), async |server| degrade(server, "False"), HEALTHY, &[DEGRADED]).await;
     assert!(took < Duration::from_millis(1050), "{took:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn several_samples_must_be_good_in_a_row() {
-    let wait = Wait { samples: 3, spacing: Duration::from_secs(30), ..Wait::default() };
-    let script = async |server: &Server| {
+    let wait = WaitOptions { samples: 3, spacing: Duration::from_secs(30), ..WaitOptions::default() };
+    let script = async |server: &FakeApiServer| {
         degrade(server, "False");
         tokio::time::sleep(Duration::from_secs(40)).await;
         degrade(server, "True");
@@ -66,7 +71,7 @@ async fn several_samples_must_be_good_in_a_row() {
 
 #[tokio::test(start_paused = true)]
 async fn an_outage_is_a_state_and_ends_in_a_fresh_picture() {
-    let script = async |server: &Server| {
+    let script = async |server: &FakeApiServer| {
         server.fail_all(Some(Fault::ResetBefore));
         tokio::time::sleep(Duration::from_secs(10 * 60)).await;
         recover_unseen(server);
@@ -74,14 +79,14 @@ async fn an_outage_is_a_state_and_ends_in_a_fresh_picture() {
     };
     let away =
         "the API server does not answer, waiting up to 30 min for it: connection reset by peer (since 2026-03-01 12:00:01Z)";
-    let took = check(Wait::default(), script, HEALTHY, &[DEGRADED, away]).await;
+    let took = check(WaitOptions::default(), script, HEALTHY, &[DEGRADED, away]).await;
     assert!(took < Duration::from_secs(10 * 60 + 20), "{took:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_outage_beyond_its_budget_ends_the_attempt_but_not_for_good() {
-    let wait = Wait { outage_budget: Duration::from_secs(120), ..Wait::default() };
-    let script = async |server: &Server| server.fail_all(Some(Fault::ResetBefore));
+    let wait = WaitOptions { outage_budget: Duration::from_secs(120), ..WaitOptions::default() };
+    let script = async |server: &FakeApiServer| server.fail_all(Some(Fault::ResetBefore));
     let away =
         "the API server does not answer, waiting up to 2 min for it: connection reset by peer (since 2026-03-01 12:00:01Z)";
     let lost = "the API server has not answered for more than 2 min: connection reset by peer";
@@ -90,7 +95,7 @@ async fn an_outage_beyond_its_budget_ends_the_attempt_but_not_for_good() {
 
 #[tokio::test(start_paused = true)]
 async fn a_login_that_ended_is_named_and_waited_for() {
-    let script = async |server: &Server| {
+    let script = async |server: &FakeApiServer| {
         server.fail_all(Some(Fault::Code(401)));
         tokio::time::sleep(Duration::from_secs(26 * 60 * 60)).await;
         recover_unseen(server);
@@ -102,20 +107,20 @@ async fn a_login_that_ended_is_named_and_waited_for() {
         "{}\nheld up for 26 h: the login has ended; run `oc login` for this cluster, the kubeconfig is read again",
         HEALTHY.unwrap_or_default()
     );
-    let took = check(Wait::default(), script, Ok(&evidence), &[DEGRADED, ended]).await;
+    let took = check(WaitOptions::default(), script, Ok(&evidence), &[DEGRADED, ended]).await;
     assert!(took < Duration::from_secs(26 * 60 * 60 + 20), "{took:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_missing_permission_ends_the_wait_and_is_named() {
-    let script = async |server: &Server| server.fail_all(Some(Fault::Code(403)));
+    let script = async |server: &FakeApiServer| server.fail_all(Some(Fault::Code(403)));
     let missing = "permission missing: list clusteroperators.config.openshift.io and watch clusteroperators.config.openshift.io; \
                    ask for it, then retry";
-    let server = Server::healthy();
+    let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
     script(&server).await;
-    let error = wait_for(&cx, Wait::default(), operators_healthy).await.unwrap_err();
+    let error = wait_for(&cx, WaitOptions::default(), operators_healthy).await.unwrap_err();
     assert_eq!((error.code.as_str(), error.kind), ("forbidden", windlass_engine::FailureKind::Permanent));
     // Which of the four watches is refused first is not ours to say.
     assert!(
@@ -127,24 +132,26 @@ async fn a_missing_permission_ends_the_wait_and_is_named() {
 
 #[tokio::test(start_paused = true)]
 async fn a_watch_that_fell_silent_is_begun_anew_by_the_safety_check() {
-    let script = async |server: &Server| {
+    let script = async |server: &FakeApiServer| {
         recover_unseen(server);
         // A later change that is not seen either, of the object that the safety check reads.
         server.edit_unseen(windlass_cluster::testing::VERSIONS, "version", |version| {
             version["metadata"]["labels"] = json!({"a": "b"})
         });
     };
-    let took = check(Wait::default(), script, HEALTHY, &[DEGRADED]).await;
+    let took = check(WaitOptions::default(), script, HEALTHY, &[DEGRADED]).await;
     assert!(took < Duration::from_secs(70), "{took:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn waits_share_four_watches() {
-    let server = Server::healthy();
+    let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     let (first, second) = (attempt(&cluster).0, attempt(&cluster).0);
-    let (one, two) =
-        tokio::join!(wait_for(&first, Wait::default(), operators_healthy), wait_for(&second, Wait::default(), operators_healthy));
+    let (one, two) = tokio::join!(
+        wait_for(&first, WaitOptions::default(), operators_healthy),
+        wait_for(&second, WaitOptions::default(), operators_healthy)
+    );
     assert!(one.is_ok() && two.is_ok());
     // Each kind is listed once and watched at most once, beside the read of the cluster's id.
     let requests = server.requests();
@@ -154,15 +161,15 @@ async fn waits_share_four_watches() {
 
 #[tokio::test(start_paused = true)]
 async fn the_picture_before_our_own_write_is_not_judged() {
-    let server = Server::healthy();
+    let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
     // The watches are up and know the pool as it was; what comes next reaches them only by the safety check.
-    wait_for(&cx, Wait::default(), operators_healthy).await.unwrap();
-    server.deafen();
+    wait_for(&cx, WaitOptions::default(), operators_healthy).await.unwrap();
+    server.stall_watches();
     crate::update::pool::PausePool { pool: "worker".into(), even_required: false }.run(cx.clone()).await.unwrap();
     server.edit(windlass_cluster::testing::VERSIONS, "version", |version| version["metadata"]["labels"] = json!({"a": "b"}));
-    let paused = wait_for(&cx, Wait::default(), |snapshot| {
+    let paused = wait_for(&cx, WaitOptions::default(), |snapshot| {
         let verdict = crate::condition::pool_paused(snapshot, &"worker".into());
         assert!(verdict.is_met(), "judged the picture before the write");
         verdict
@@ -172,7 +179,7 @@ async fn the_picture_before_our_own_write_is_not_judged() {
 
 #[tokio::test(start_paused = true)]
 async fn what_blocks_a_drain_is_told_within_a_minute_and_looked_at_politely() {
-    let server = Server::healthy();
+    let server = FakeApiServer::healthy();
     let pod = json!({
         "metadata": {"name": "cart-1", "namespace": "shop", "labels": {"app": "cart"}},
         "spec": {"nodeName": "worker-0"}, "status": {"phase": "Running"},
@@ -196,7 +203,8 @@ async fn what_blocks_a_drain_is_told_within_a_minute_and_looked_at_politely() {
     });
     let cluster = server.cluster().await;
     let (cx, said) = attempt(&cluster);
-    let wait = wait_for(&cx, Wait::default(), |snapshot| crate::condition::pool_rolled_out(snapshot, &"worker".into(), None));
+    let wait =
+        wait_for(&cx, WaitOptions::default(), |snapshot| crate::condition::pool_rolled_out(snapshot, &"worker".into(), None));
     let script = async {
         tokio::time::sleep(Duration::from_secs(20)).await;
         assert_eq!(texts(&said).pop().unwrap(), "node worker-0 is being drained");
@@ -219,11 +227,11 @@ async fn what_blocks_a_drain_is_told_within_a_minute_and_looked_at_politely() {
 /// upstream: api-server-starting-403
 #[tokio::test(start_paused = true)]
 async fn a_server_that_refuses_everybody_for_some_seconds_is_waited_for() {
-    let server = Server::healthy();
+    let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
     let seconds = |count| tokio::time::sleep(Duration::from_secs(count));
-    let wait = wait_for(&cx, Wait::default(), |snapshot| pool_paused(snapshot, &"worker".into()));
+    let wait = wait_for(&cx, WaitOptions::default(), |snapshot| pool_paused(snapshot, &"worker".into()));
     let command = async {
         seconds(12).await;
         server.cluster().await

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::flags::refuse_more_days;
 use super::text::{TimeOfDay, days_ahead};
 use super::zone::{caution, zone_meant};
-use super::{Blackout, CalendarError, Once, Slot};
+use super::{Blackout, CalendarError, Once, RecurringWindow};
 use crate::parse::{one_or_many, read_yaml};
 
 /// When work is allowed, in the wall-clock time of one zone.
@@ -16,7 +16,7 @@ pub struct Calendar {
     pub zone: String,
     /// Windows that come again.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
-    pub slots: Vec<Slot>,
+    pub slots: Vec<RecurringWindow>,
     /// Single windows.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub once: Vec<Once>,
@@ -31,7 +31,7 @@ const SLOTS: usize = 30;
 const SINGLE: usize = 1000;
 
 /// More single windows than this are counted.
-const NAMED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 impl Calendar {
     /// Reads a calendar file and checks it.
@@ -48,7 +48,7 @@ impl Calendar {
     /// Work at any time.
     pub(super) fn always(zone: &str) -> Self {
         let days = days_ahead("daily").map(|(days, _)| days).unwrap_or_default();
-        let slots = vec![Slot::Weekly { days, from: TimeOfDay::START, until: TimeOfDay::END }];
+        let slots = vec![RecurringWindow::Weekly { days, from: TimeOfDay::START, until: TimeOfDay::END }];
         Self { zone: zone.to_owned(), slots, ..Self::default() }
     }
 
@@ -63,8 +63,8 @@ impl Calendar {
     /// The windows as they were understood, before blackouts: `Sat, Sun 22:00-06:00; 2026-12-22 18:00 to 2026-12-24 18:00`.
     pub fn summary(&self) -> String {
         let mut windows: Vec<String> = self.slots.iter().map(ToString::to_string).collect();
-        windows.extend(self.once.iter().take(NAMED).map(ToString::to_string));
-        if let Some(more) = self.once.len().checked_sub(NAMED).filter(|more| *more > 0) {
+        windows.extend(self.once.iter().take(MAX_LISTED).map(ToString::to_string));
+        if let Some(more) = self.once.len().checked_sub(MAX_LISTED).filter(|more| *more > 0) {
             windows.push(format!("{more} more"));
         }
         windows.join("; ")

@@ -63,13 +63,13 @@ impl FindWindow {
 #[cfg(test)]
 mod tests {
     use windlass_cluster::testing::fixtures::at;
-    use windlass_cluster::testing::{Server, attempt};
+    use windlass_cluster::testing::{FakeApiServer, attempt};
 
     use super::*;
 
     #[tokio::test(start_paused = true)]
     async fn a_window_is_found_by_the_clock_of_the_run() {
-        let cluster = Server::healthy().cluster().await;
+        let cluster = FakeApiServer::healthy().cluster().await;
         // The fixtures' now is 2026-03-01 12:00 UTC, a Sunday.
         let calendar = Calendar::parse("{zone: UTC, slots: [{days: [sun], from: '10:00', until: '14:00'}]}").unwrap();
         let find =

@@ -1,6 +1,6 @@
 //! Calendars as they are written on a command line.
 
-use super::written::{Written, written};
+use super::written::{ParsedWindow, written};
 use super::zone::zone_meant;
 use super::{Blackout, Calendar, CalendarError};
 use crate::parse::{after_word, date_ahead, dated_day_ahead, duration, range_ahead, time_ahead, weekday_ahead, word};
@@ -15,8 +15,8 @@ impl Calendar {
         for text in windows {
             let (windows, zone) = written(text).map_err(|cause| CalendarError::malformed(format!("window {text:?}"), cause))?;
             match windows {
-                Written::Slots(slots) => calendar.slots.extend(slots),
-                Written::Once(once) => calendar.once.push(once),
+                ParsedWindow::Slots(slots) => calendar.slots.extend(slots),
+                ParsedWindow::Once(once) => calendar.once.push(once),
             }
             calendar.zone = one_zone(calendar.zone, zone)?;
         }

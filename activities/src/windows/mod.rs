@@ -22,6 +22,6 @@ pub use calendar::Calendar;
 pub use error::CalendarError;
 pub use find::FindWindow;
 pub use place::Placement;
-pub use slot::{Blackout, Cron, Once, Slot};
-pub use spans::{Entry, Window};
+pub use slot::{Blackout, Cron, Once, RecurringWindow};
+pub use spans::{AgendaEntry, Window};
 pub use text::{Day, LocalTime, TimeOfDay};

@@ -13,7 +13,7 @@ use crate::parse::{date, one_or_many};
 /// A window that opens again and again.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(try_from = "SlotText", into = "SlotText")]
-pub enum Slot {
+pub enum RecurringWindow {
     /// On days of the week.
     Weekly {
         /// The days it opens on, in the week's order.
@@ -62,7 +62,7 @@ fn names<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Vec<String>>, D::E
 /// A cron slot may not be longer: what is open for more than a week is written as days.
 const LONGEST_SLOT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
-impl Slot {
+impl RecurringWindow {
     /// A window on days of the week; refused where it may be none or a whole day.
     pub(super) fn weekly(days: Vec<Day>, from: TimeOfDay, until: TimeOfDay) -> Result<Self, String> {
         if from.is_end_of_day() {
@@ -84,7 +84,7 @@ impl Slot {
     }
 }
 
-impl TryFrom<SlotText> for Slot {
+impl TryFrom<SlotText> for RecurringWindow {
     type Error = String;
 
     fn try_from(text: SlotText) -> Result<Self, String> {
@@ -100,21 +100,23 @@ impl TryFrom<SlotText> for Slot {
     }
 }
 
-impl From<Slot> for SlotText {
-    fn from(slot: Slot) -> Self {
+impl From<RecurringWindow> for SlotText {
+    fn from(slot: RecurringWindow) -> Self {
         match slot {
-            Slot::Weekly { days, from, until } => Self {
+            RecurringWindow::Weekly { days, from, until } => Self {
                 days: Some(days.into_iter().map(String::from).collect()),
                 from: Some(from.into()),
                 until: Some(until.into()),
                 ..Self::default()
             },
-            Slot::Cron { cron, length } => Self { cron: Some(cron.text), length: Some(length_text(length)), ..Self::default() },
+            RecurringWindow::Cron { cron, length } => {
+                Self { cron: Some(cron.text), length: Some(length_text(length)), ..Self::default() }
+            }
         }
     }
 }
 
-impl fmt::Display for Slot {
+impl fmt::Display for RecurringWindow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Weekly { days, from, until } => {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use windlass_engine::Timestamp;
 
 use super::zone::{instants, zone};
-use super::{Blackout, Calendar, Slot};
+use super::{Blackout, Calendar, RecurringWindow};
 
 /// A time in which work is allowed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -22,7 +22,7 @@ pub struct Window {
 
 /// A window, or a part of one that a blackout takes away.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Entry<'a> {
+pub struct AgendaEntry<'a> {
     /// From when to when.
     pub window: Window,
     /// What closes it.
@@ -45,7 +45,7 @@ impl Calendar {
     }
 
     /// As [`Calendar::windows_from`], with the parts that blackouts take away in their places.
-    pub fn agenda(&self, at: Timestamp) -> impl Iterator<Item = Entry<'_>> {
+    pub fn agenda(&self, at: Timestamp) -> impl Iterator<Item = AgendaEntry<'_>> {
         let zone = zone(&self.zone).ok();
         let closed = zone.map(|zone| self.closed(zone)).unwrap_or_default();
         let open = zone.into_iter().flat_map(move |zone| self.open(zone, at));
@@ -87,15 +87,15 @@ impl Calendar {
     }
 }
 
-fn slot_spans(slot: &Slot, first: NaiveDate, last: NaiveDate) -> Spans<'_> {
+fn slot_spans(slot: &RecurringWindow, first: NaiveDate, last: NaiveDate) -> Spans<'_> {
     match slot {
-        Slot::Weekly { days, from, until } => {
+        RecurringWindow::Weekly { days, from, until } => {
             let on = first.iter_days().take_while(move |day| *day <= last);
             let on = on.filter(|day| days.iter().any(|named| named.0 == chrono::Datelike::weekday(day)));
             let closes = if until <= from { Days::new(1) } else { Days::new(0) };
             Box::new(on.filter_map(move |day| Some((from.on(day), until.on(day.checked_add_days(closes)?)))))
         }
-        Slot::Cron { cron, length } => {
+        RecurringWindow::Cron { cron, length } => {
             let length = TimeDelta::from_std(*length).unwrap_or_default();
             // The expression is about the wall clock, so it is asked in a zone without changes.
             let opens = cron.pattern.iter_from(first.and_time(NaiveTime::MIN).and_utc(), Direction::Forward);
@@ -134,12 +134,12 @@ fn to_instants(zone: Tz, (from, until): Span<NaiveDateTime>) -> Option<Span<Time
     (begins < ends).then(|| (begins.into(), ends.into()))
 }
 
-fn cut<'a>(window: Window, closed: &[(Window, &'a Blackout)]) -> Vec<Entry<'a>> {
+fn cut<'a>(window: Window, closed: &[(Window, &'a Blackout)]) -> Vec<AgendaEntry<'a>> {
     let mut entries = Vec::new();
     let mut from = window.begins;
     let mut add = |begins: Timestamp, ends: Timestamp, blackout| {
         if begins < ends {
-            entries.push(Entry { window: Window { begins, ends }, blackout });
+            entries.push(AgendaEntry { window: Window { begins, ends }, blackout });
         }
     };
     for (span, blackout) in closed.iter().filter(|(span, _)| span.begins < window.ends && span.ends > window.begins) {

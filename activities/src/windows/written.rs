@@ -3,16 +3,16 @@
 use chrono::{Datelike as _, NaiveDate, Weekday};
 
 use super::text::{Day, LocalTime, TimeOfDay, days_ahead};
-use super::{Once, Slot};
+use super::{Once, RecurringWindow};
 use crate::parse::{after_word, date_ahead, duration, range_ahead, time_ahead};
 
 const FORMS: &str = "write \"Sat,Sun 22:00-06:00 Europe/Berlin\", \"2026-12-05 22:00-06:00 Europe/Berlin\" or \
                      \"cron 0 22 * * 6 8h Europe/Berlin\"";
 
 /// What a window's text says.
-pub(super) enum Written {
+pub(super) enum ParsedWindow {
     /// Windows that come again; several where one is longer than a day.
-    Slots(Vec<Slot>),
+    Slots(Vec<RecurringWindow>),
     /// One that does not.
     Once(Once),
 }
@@ -22,12 +22,12 @@ struct End {
     days: Vec<Day>,
     date: Option<NaiveDate>,
     time: TimeOfDay,
-    clock: Clock,
+    clock: ClockFormat,
 }
 
 /// Which clock a time is on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Clock {
+enum ClockFormat {
     /// `10pm`.
     Twelve,
     /// `22:00`, `06:00`.
@@ -36,7 +36,7 @@ enum Clock {
     Either,
 }
 
-impl Clock {
+impl ClockFormat {
     fn of(written: &str) -> Self {
         let hours = written.split(':').next().unwrap_or_default();
         match hours.parse() {
@@ -48,15 +48,18 @@ impl Clock {
 }
 
 /// A window, and the zone named behind it, which may be empty.
-pub(super) fn written(text: &str) -> Result<(Written, &str), String> {
+pub(super) fn written(text: &str) -> Result<(ParsedWindow, &str), String> {
     if let Some(rest) = after_word(text.trim(), &["cron"]) {
         let (slot, zone) = cron(rest)?;
-        return Ok((Written::Slots(vec![slot]), zone));
+        return Ok((ParsedWindow::Slots(vec![slot]), zone));
     }
     let (from, rest) = end(text)?;
     let rest = range_ahead(rest).ok_or_else(|| format!("it does not say until when; {FORMS}"))?;
     let (until, rest) = end(rest)?;
-    if matches!((from.clock, until.clock), (Clock::Twelve, Clock::Either) | (Clock::Either, Clock::Twelve)) {
+    if matches!(
+        (from.clock, until.clock),
+        (ClockFormat::Twelve, ClockFormat::Either) | (ClockFormat::Either, ClockFormat::Twelve)
+    ) {
         return Err("one of its times has am or pm and the other doesn't; write both as in 22:00-06:00".to_owned());
     }
     let zone = after_word(rest.trim_start_matches([',', ' ']), &["in"]).unwrap_or(rest);
@@ -97,11 +100,11 @@ fn end(text: &str) -> Result<(End, &str), String> {
     {
         return Err(format!("{date} is a {}; correct the day or the date", date.format("%A")));
     }
-    let clock = Clock::of(&rest[..rest.len() - after.len()]);
+    let clock = ClockFormat::of(&rest[..rest.len() - after.len()]);
     Ok((End { days, date, time: TimeOfDay::at(time?), clock }, after))
 }
 
-fn between(from: End, until: &End) -> Result<Written, String> {
+fn between(from: End, until: &End) -> Result<ParsedWindow, String> {
     match (from.date, until.date, until.days.as_slice()) {
         (Some(first), Some(last), _) => once(first, from.time, last, until.time),
         (Some(first), None, []) => {
@@ -113,26 +116,28 @@ fn between(from: End, until: &End) -> Result<Written, String> {
             once(first, from.time, last, until.time)
         }
         (None, None, []) if from.days.is_empty() => Err(format!("it does not say on which days; {FORMS}")),
-        (None, None, []) => Ok(Written::Slots(vec![Slot::weekly(from.days, from.time, until.time)?])),
-        (None, None, [last]) if from.days.len() == 1 => across(from.days[0].0, from.time, last.0, until.time).map(Written::Slots),
+        (None, None, []) => Ok(ParsedWindow::Slots(vec![RecurringWindow::weekly(from.days, from.time, until.time)?])),
+        (None, None, [last]) if from.days.len() == 1 => {
+            across(from.days[0].0, from.time, last.0, until.time).map(ParsedWindow::Slots)
+        }
         _ => Err(format!("its start and end do not match; {FORMS}")),
     }
 }
 
-fn once(first: NaiveDate, from: TimeOfDay, last: NaiveDate, until: TimeOfDay) -> Result<Written, String> {
-    Once::new(LocalTime(from.on(first)), LocalTime(until.on(last))).map(Written::Once)
+fn once(first: NaiveDate, from: TimeOfDay, last: NaiveDate, until: TimeOfDay) -> Result<ParsedWindow, String> {
+    Once::new(LocalTime(from.on(first)), LocalTime(until.on(last))).map(ParsedWindow::Once)
 }
 
 /// From a time on one day of the week to a time on another: the first day's evening, whole days, and the last day's morning.
 /// Windows that touch are one.
-fn across(first: Weekday, from: TimeOfDay, last: Weekday, until: TimeOfDay) -> Result<Vec<Slot>, String> {
+fn across(first: Weekday, from: TimeOfDay, last: Weekday, until: TimeOfDay) -> Result<Vec<RecurringWindow>, String> {
     if first == last && until <= from {
         return Err(format!("it closes before it opens on {}; write {}-{} for a night", Day(first), from, until));
     }
     if first == last || first.succ() == last && until < from {
-        return Ok(vec![Slot::weekly(vec![Day(first)], from, until)?]);
+        return Ok(vec![RecurringWindow::weekly(vec![Day(first)], from, until)?]);
     }
-    let mut slots = vec![Slot::weekly(vec![Day(first)], from, TimeOfDay::END)?];
+    let mut slots = vec![RecurringWindow::weekly(vec![Day(first)], from, TimeOfDay::END)?];
     let mut whole = Vec::new();
     let mut day = first.succ();
     while day != last {
@@ -141,16 +146,16 @@ fn across(first: Weekday, from: TimeOfDay, last: Weekday, until: TimeOfDay) -> R
     }
     if !whole.is_empty() {
         whole.sort_by_key(|day| day.0.num_days_from_monday());
-        slots.push(Slot::weekly(whole, TimeOfDay::START, TimeOfDay::END)?);
+        slots.push(RecurringWindow::weekly(whole, TimeOfDay::START, TimeOfDay::END)?);
     }
     if until != TimeOfDay::START {
-        slots.push(Slot::weekly(vec![Day(last)], TimeOfDay::START, until)?);
+        slots.push(RecurringWindow::weekly(vec![Day(last)], TimeOfDay::START, until)?);
     }
     Ok(slots)
 }
 
 /// Five fields, a length of one word or more, and the zone.
-fn cron(text: &str) -> Result<(Slot, &str), String> {
+fn cron(text: &str) -> Result<(RecurringWindow, &str), String> {
     let mut rest = text;
     let mut fields = Vec::new();
     while let (Some((field, after)), true) = (rest.trim_start().split_once(char::is_whitespace), fields.len() < 5) {
@@ -163,5 +168,5 @@ fn cron(text: &str) -> Result<(Slot, &str), String> {
     let length = ends.rfind(|end| duration(&rest[..*end]).is_ok()).filter(|_| fields.len() == 5);
     let (length, zone) =
         rest.split_at(length.ok_or_else(|| format!("cron needs five fields and how long the window is open; {FORMS}"))?);
-    Ok((Slot::cron(&fields.join(" "), length)?, zone.trim()))
+    Ok((RecurringWindow::cron(&fields.join(" "), length)?, zone.trim()))
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
-use windlass_cluster::views::Served;
+use windlass_cluster::views::ApiResource;
 use windlass_cluster::{CallError, Cluster};
 use windlass_engine::secrets::scrub_value;
 use windlass_engine::{ActivityError, Clock, FailureKind};
@@ -103,7 +103,7 @@ async fn read_with_retries(
 }
 
 async fn read(cluster: &Cluster, kept: &CapturedKind) -> Result<Vec<Value>, CallError> {
-    let served = Served { api_version: kept.api_version, plural: kept.plural };
+    let served = ApiResource { api_version: kept.api_version, plural: kept.plural };
     let mut objects = Vec::new();
     let mut take = |object: Value| objects.extend(kept.trim(&named(object, kept)));
     match kept.scope {

@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
-use windlass_activities::network::reboot::RebootWay;
+use windlass_activities::network::reboot::RebootMethod;
 use windlass_activities::network::settings::{ClusterRange, Features, OvnSettings};
 use windlass_activities::parse;
 use windlass_runner::Failure;
@@ -260,15 +260,15 @@ impl CommonArgs {
         seconds.map(Some).ok_or_else(|| Failure::usage(format!("--reboot-interval {text} is longer than an hour"), next))
     }
 
-    fn reboot_by(&self) -> Result<RebootWay, Failure> {
+    fn reboot_by(&self) -> Result<RebootMethod, Failure> {
         let text = self.reboot_by.as_str();
         let (way, whose) = text.split_once(':').map_or((text, None), |(way, whose)| (way, Some(whose)));
         match (way, whose) {
-            ("daemon", None) => Ok(RebootWay::Daemon),
-            ("ssh", None) => Ok(RebootWay::Ssh { user: RebootWay::USER.to_owned() }),
-            ("ssh", Some(user)) if is_login(user) => Ok(RebootWay::Ssh { user: user.to_owned() }),
-            ("openstack", None) => Ok(RebootWay::OpenStack { cloud: self.os_cloud.clone().unwrap_or_else(usual_cloud) }),
-            ("openstack", Some(cloud)) if !cloud.is_empty() => Ok(RebootWay::OpenStack { cloud: cloud.to_owned() }),
+            ("daemon", None) => Ok(RebootMethod::Daemon),
+            ("ssh", None) => Ok(RebootMethod::Ssh { user: RebootMethod::USER.to_owned() }),
+            ("ssh", Some(user)) if is_login(user) => Ok(RebootMethod::Ssh { user: user.to_owned() }),
+            ("openstack", None) => Ok(RebootMethod::OpenStack { cloud: self.os_cloud.clone().unwrap_or_else(usual_cloud) }),
+            ("openstack", Some(cloud)) if !cloud.is_empty() => Ok(RebootMethod::OpenStack { cloud: cloud.to_owned() }),
             _ => {
                 let next = "write it as in: --reboot-by daemon, --reboot-by ssh:core, or --reboot-by openstack:CLOUD";
                 Err(Failure::usage(format!("{text:?} is not a known way to reboot a host"), next))
@@ -277,7 +277,7 @@ impl CommonArgs {
     }
 
     fn needs_openstack(&self) -> bool {
-        matches!(self.reboot_by(), Ok(RebootWay::OpenStack { .. }))
+        matches!(self.reboot_by(), Ok(RebootMethod::OpenStack { .. }))
     }
 
     /// Like the vendor's script, which takes `1200s` and does not take `0s` at its word.
@@ -332,16 +332,16 @@ mod tests {
     /// Seen to fail with: the name of the other argument not taken.
     #[test]
     fn a_cloud_that_reboots_hosts_is_the_one_under_the_cluster_unless_it_is_named() {
-        let check = |text: &str, expect: Option<RebootWay>| {
+        let check = |text: &str, expect: Option<RebootMethod>| {
             let line = Line::try_parse_from(["windlass", "--os-cloud", "prod", "--reboot-by", text]).unwrap();
             assert_eq!(line.args.migration().ok().map(|input| input.migration.reboot_by), expect, "{text}");
         };
-        let cloud = |name: &str| Some(RebootWay::OpenStack { cloud: name.to_owned() });
+        let cloud = |name: &str| Some(RebootMethod::OpenStack { cloud: name.to_owned() });
         check("openstack", cloud("prod"));
         check("openstack:other", cloud("other"));
-        check("ssh:admin", Some(RebootWay::Ssh { user: "admin".to_owned() }));
-        check("ssh", Some(RebootWay::Ssh { user: "core".to_owned() }));
-        check("daemon", Some(RebootWay::Daemon));
+        check("ssh:admin", Some(RebootMethod::Ssh { user: "admin".to_owned() }));
+        check("ssh", Some(RebootMethod::Ssh { user: "core".to_owned() }));
+        check("daemon", Some(RebootMethod::Daemon));
         for wrong in ["openstack:", "ssh:", "ssh:-o", "daemon:x", "nova", ""] {
             check(wrong, None);
         }

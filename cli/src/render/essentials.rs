@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use windlass_activities::windows::{Blackout, Calendar, Slot};
+use windlass_activities::windows::{Blackout, Calendar, RecurringWindow};
 use windlass_workflows::Plan;
 use windlass_workflows::plan::Outline;
 
@@ -43,13 +43,13 @@ pub(crate) fn calendar(calendar: &Calendar) -> Vec<(&'static str, String)> {
     windows.chain(calendar.blackouts.iter().map(|closed| ("no work", blackout(closed)))).collect()
 }
 
-fn slot(slot: &Slot) -> String {
+fn slot(slot: &RecurringWindow) -> String {
     match slot {
-        Slot::Weekly { days, from, until } => {
+        RecurringWindow::Weekly { days, from, until } => {
             let days: Vec<String> = days.iter().map(|day| day.0.to_string()).collect();
             format!("{} {from} to {until}", days.join(", "))
         }
-        Slot::Cron { cron, length } => format!("cron {} for {}", cron.as_str(), format::duration(*length)),
+        RecurringWindow::Cron { cron, length } => format!("cron {} for {}", cron.as_str(), format::duration(*length)),
     }
 }
 

@@ -1,6 +1,6 @@
 //! The nodes of a pool that is rolling out, as a table.
 
-use windlass_activities::condition::{NodeRollout, Phase, PoolRollout};
+use windlass_activities::condition::{NodePhase, NodeRollout, PoolRollout};
 use windlass_engine::Timestamp;
 
 use crate::render::cause::rough;
@@ -28,23 +28,23 @@ fn cells(node: &NodeRollout, now: Timestamp) -> [String; 4] {
 
 fn left_out(rollout: &PoolRollout, shown: &[NodeRollout]) -> Option<String> {
     let more = rollout.total.saturating_sub(shown.len());
-    let left = |all: usize, phase: Phase| {
+    let left = |all: usize, phase: NodePhase| {
         let count = all.saturating_sub(shown.iter().filter(|node| node.phase == phase && node.trouble.is_none()).count());
         (count > 0).then(|| format!("{count} {}", word(phase)))
     };
     let parts: Vec<String> =
-        [left(rollout.waiting, Phase::Waiting), left(rollout.updated, Phase::Updated)].into_iter().flatten().collect();
+        [left(rollout.waiting, NodePhase::Waiting), left(rollout.updated, NodePhase::Updated)].into_iter().flatten().collect();
     let parts = if parts.is_empty() { String::new() } else { format!(": {}", parts.join(", ")) };
     (more > 0).then(|| format!("and {more} more{parts}"))
 }
 
-fn word(phase: Phase) -> &'static str {
+fn word(phase: NodePhase) -> &'static str {
     match phase {
-        Phase::Draining => "draining",
-        Phase::Updating => "updating",
-        Phase::Rebooting => "rebooting",
-        Phase::Waiting => "waiting",
-        Phase::Updated => "updated",
+        NodePhase::Draining => "draining",
+        NodePhase::Updating => "updating",
+        NodePhase::Rebooting => "rebooting",
+        NodePhase::Waiting => "waiting",
+        NodePhase::Updated => "updated",
     }
 }
 
@@ -55,17 +55,17 @@ mod tests {
     #[test]
     fn nodes_in_trouble_come_first_and_the_rest_is_counted() {
         let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);
-        let node = |name: &str, phase: Phase, since: Option<i64>, trouble: Option<&str>| NodeRollout {
+        let node = |name: &str, phase: NodePhase, since: Option<i64>, trouble: Option<&str>| NodeRollout {
             name: name.to_owned(),
             phase,
             since: since.map(at),
             trouble: trouble.map(str::to_owned),
         };
         let nodes = vec![
-            node("worker-0", Phase::Draining, Some(0), Some("does not drain: PDB legacy/till allows no eviction")),
-            node("worker-12", Phase::Rebooting, Some(6540), None),
-            node("worker-1", Phase::Waiting, None, None),
-            node("worker-2", Phase::Updated, None, None),
+            node("worker-0", NodePhase::Draining, Some(0), Some("does not drain: PDB legacy/till allows no eviction")),
+            node("worker-12", NodePhase::Rebooting, Some(6540), None),
+            node("worker-1", NodePhase::Waiting, None, None),
+            node("worker-2", NodePhase::Updated, None, None),
         ];
         let rollout = PoolRollout { pool: "worker".to_owned(), total: 60, updated: 20, waiting: 38, nodes };
         assert_eq!(

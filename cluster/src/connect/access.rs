@@ -18,10 +18,10 @@ use secrecy::{ExposeSecret as _, SecretString};
 use tower::BoxError;
 
 use crate::connect::error::{ConnectError, LoginError, root_cause};
-use crate::connect::http_client::{self, Route};
-use crate::connect::kubeconfig::{ClusterEntry, ProviderEntry, Target, UserEntry, content};
-use crate::connect::login::Login;
-use crate::connect::plugin::Attendance;
+use crate::connect::http_client::{self, ServerRoute};
+use crate::connect::kubeconfig::{ClusterEntry, ProviderEntry, ResolvedContext, UserEntry, content};
+use crate::connect::login::TokenSource;
+use crate::connect::plugin::Interactivity;
 
 /// Who asks, for the cluster's audit log and its counts of requests.
 const AGENT: &str = concat!("windlass/", env!("CARGO_PKG_VERSION"));
@@ -30,19 +30,19 @@ const AGENT: &str = concat!("windlass/", env!("CARGO_PKG_VERSION"));
 const OAUTH_TOKEN: &str = "sha256~";
 
 /// Everything that leads to one API server.
-pub(super) struct Access {
+pub(super) struct ApiAccess {
     config: Config,
     /// The proxy, as it was written.
     pub(super) proxy: Option<Uri>,
     route: Option<Intercept>,
     identity: Option<CertifiedKey>,
-    pub(super) login: Login,
+    pub(super) login: TokenSource,
 }
 
-impl Access {
+impl ApiAccess {
     /// Reads the files that the kubeconfig names.
-    pub(super) fn to(target: Target) -> Result<Self, ConnectError> {
-        let Target { cluster, user, namespace } = target;
+    pub(super) fn to(target: ResolvedContext) -> Result<Self, ConnectError> {
+        let ResolvedContext { cluster, user, namespace } = target;
         let server = address(cluster.server.as_deref())?;
         let mut config = Config::new(server.clone());
         // A retry that is not in the journal did not happen: kube's own would repeat writes fifteen times.
@@ -61,7 +61,7 @@ impl Access {
         };
         let proxy = proxy(&server, cluster.proxy_url.as_deref(), |name| std::env::var(name).ok())?;
         let (proxy, route) = proxy.unzip();
-        let mut access = Self { config, proxy, route, identity: None, login: Login::Tokenless };
+        let mut access = Self { config, proxy, route, identity: None, login: TokenSource::Tokenless };
         // As kubectl: no credentials go over a connection that others can read.
         if server.scheme_str() == Some("https") {
             access.log_in(&cluster, user)?;
@@ -76,7 +76,7 @@ impl Access {
         if let (Some(certificate), Some(key)) = (certificate, key) {
             self.identity = Some(key_pair(&certificate, &key)?);
         }
-        self.login = Login::of(&user, cluster)?;
+        self.login = TokenSource::of(&user, cluster)?;
         self.config.auth_info.username = user.username;
         self.config.auth_info.password = user.password.map(SecretString::from);
         self.config.auth_info.auth_provider = user.auth_provider.map(provider);
@@ -100,9 +100,9 @@ impl Access {
     }
 
     /// A client that logs in. A login plugin is run at once, so that it can ask the person who typed the command.
-    pub(super) async fn client(self, attendance: Attendance) -> Result<Client, ConnectError> {
+    pub(super) async fn client(self, attendance: Interactivity) -> Result<Client, ConnectError> {
         let Self { config, route: proxy, mut identity, login, .. } = self;
-        if let Login::Plugin(plugin) = &login {
+        if let TokenSource::Plugin(plugin) = &login {
             let credentials = plugin.begin(attendance).await.map_err(|error| ConnectError::NoCredentials(error.into()))?;
             if let Some((certificate, key)) = &credentials.certificate {
                 identity = Some(key_pair(certificate.as_bytes(), key.expose_secret().as_bytes())?);
@@ -110,7 +110,7 @@ impl Access {
         }
         let namespace = config.default_namespace.clone();
         // An auth-provider's command runs inside, and blocks.
-        let built = tokio::task::spawn_blocking(move || http_client::client(&config, Route { proxy, identity })).await;
+        let built = tokio::task::spawn_blocking(move || http_client::client(&config, ServerRoute { proxy, identity })).await;
         let client = built.map_err(BoxError::from).flatten().map_err(|error| match LoginError::behind(&*error) {
             Some(login) => ConnectError::NoCredentials(login),
             None => unusable(root_cause(&*error)),
@@ -121,7 +121,7 @@ impl Access {
     }
 }
 
-async fn authorized(client: Client, login: Arc<Login>, mut request: Request<Body>) -> Result<Response<Body>, BoxError> {
+async fn authorized(client: Client, login: Arc<TokenSource>, mut request: Request<Body>) -> Result<Response<Body>, BoxError> {
     tracing::debug!(method = %request.method(), uri = %request.uri(), "requesting");
     if let Some(token) = login.token().await? {
         let mut value = HeaderValue::try_from(format!("Bearer {}", token.expose_secret()))?;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use kube::client::AuthError;
 
 use crate::connect::certificate;
-use crate::error::{CallError, Failure};
+use crate::error::{CallError, CallFailure};
 
 /// Why a cluster cannot be worked on; each text says what to do.
 #[derive(Debug, thiserror::Error)]
@@ -132,13 +132,16 @@ impl ConnectError {
             return Self::LoginEnded { server };
         }
         match error.failure {
-            Failure::NotSent(cause) if cause.contains("certificate") => Self::Tls { server, cause },
-            Failure::NotSent(cause) | Failure::Lost(cause) => Self::Unreachable { server, cause },
-            Failure::TimedOut(limit) => Self::Unreachable { server, cause: format!("no answer within {} s", limit.as_secs()) },
-            Failure::Answered { status, .. } if status.code >= 500 => Self::NotReady { server, cause: status.message },
-            Failure::Answered { .. } | Failure::NoCredentials(_) | Failure::Fenced(_) | Failure::Unreadable(_) => {
-                Self::Server { server, cause: error.to_string() }
+            CallFailure::NotSent(cause) if cause.contains("certificate") => Self::Tls { server, cause },
+            CallFailure::NotSent(cause) | CallFailure::Lost(cause) => Self::Unreachable { server, cause },
+            CallFailure::TimedOut(limit) => {
+                Self::Unreachable { server, cause: format!("no answer within {} s", limit.as_secs()) }
             }
+            CallFailure::Answered { status, .. } if status.code >= 500 => Self::NotReady { server, cause: status.message },
+            CallFailure::Answered { .. }
+            | CallFailure::NoCredentials(_)
+            | CallFailure::Fenced(_)
+            | CallFailure::Unreadable(_) => Self::Server { server, cause: error.to_string() },
         }
     }
 }
@@ -273,9 +276,9 @@ impl PluginError {
 pub(super) const UNATTENDED_LIMIT: Duration = Duration::from_secs(60);
 
 /// Tells a connection that never came about from one that broke: only the former has certainly done nothing.
-pub(crate) fn sending_failed(error: &kube::Error) -> Failure {
+pub(crate) fn sending_failed(error: &kube::Error) -> CallFailure {
     if let Some(login) = LoginError::behind(error) {
-        return Failure::NoCredentials(login.to_string());
+        return CallFailure::NoCredentials(login.to_string());
     }
     let mut cause: Option<&(dyn std::error::Error + 'static)> = Some(error);
     while let Some(error) = cause {
@@ -284,11 +287,11 @@ pub(crate) fn sending_failed(error: &kube::Error) -> Failure {
             .is_some_and(hyper_util::client::legacy::Error::is_connect)
             || error.downcast_ref::<std::io::Error>().is_some_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused);
         if refused {
-            return Failure::NotSent(root_cause(error));
+            return CallFailure::NotSent(root_cause(error));
         }
         cause = error.source();
     }
-    Failure::Lost(root_cause(error))
+    CallFailure::Lost(root_cause(error))
 }
 
 /// The innermost cause is what a person needs: `Connection refused`, `invalid peer certificate`.

@@ -29,15 +29,15 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 const KEEPALIVE: Duration = Duration::from_secs(30);
 
 /// What leads to a server besides its configuration.
-pub(super) struct Route {
+pub(super) struct ServerRoute {
     pub(super) proxy: Option<Intercept>,
     /// The client certificate.
     pub(super) identity: Option<CertifiedKey>,
 }
 
 /// A client for this server, without tokens.
-pub(super) fn client(config: &Config, route: Route) -> Result<Client, BoxError> {
-    let Route { proxy, identity } = route;
+pub(super) fn client(config: &Config, route: ServerRoute) -> Result<Client, BoxError> {
+    let ServerRoute { proxy, identity } = route;
     let tls = tls(config, identity)?;
     let mut http = HttpConnector::new();
     http.enforce_http(false);
@@ -90,7 +90,7 @@ where
 fn tls(config: &Config, identity: Option<CertifiedKey>) -> Result<Arc<ClientConfig>, BoxError> {
     let mut tls = config.rustls_client_config()?;
     if let (Some(roots), false) = (&config.root_cert, config.accept_invalid_certs) {
-        tls.dangerous().set_certificate_verifier(Arc::new(Trust::new(roots)?));
+        tls.dangerous().set_certificate_verifier(Arc::new(CertificateVerifier::new(roots)?));
     }
     if let Some(identity) = identity {
         tls.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(identity));
@@ -100,12 +100,12 @@ fn tls(config: &Config, identity: Option<CertifiedKey>) -> Result<Arc<ClientConf
 
 /// Trusts what the named authorities signed, and as Go does, a certificate that is named itself, whatever it was made for.
 #[derive(Debug)]
-pub(super) struct Trust {
+pub(super) struct CertificateVerifier {
     named: Vec<CertificateDer<'static>>,
     signed: Arc<WebPkiServerVerifier>,
 }
 
-impl Trust {
+impl CertificateVerifier {
     pub(super) fn new(roots: &[Vec<u8>]) -> Result<Self, BoxError> {
         let named: Vec<CertificateDer<'static>> = roots.iter().cloned().map(CertificateDer::from).collect();
         let mut store = RootCertStore::empty();
@@ -114,7 +114,7 @@ impl Trust {
     }
 }
 
-impl ServerCertVerifier for Trust {
+impl ServerCertVerifier for CertificateVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,

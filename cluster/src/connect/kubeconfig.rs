@@ -17,14 +17,14 @@ use crate::encoding::decode;
 /// A kubeconfig, merged from its files.
 #[derive(Default)]
 pub(super) struct Kubeconfig {
-    clusters: Vec<Entry<ClusterEntry>>,
-    users: Vec<Entry<UserEntry>>,
-    contexts: Vec<Entry<ContextEntry>>,
+    clusters: Vec<KubeconfigEntry<ClusterEntry>>,
+    users: Vec<KubeconfigEntry<UserEntry>>,
+    contexts: Vec<KubeconfigEntry<ContextEntry>>,
     current_context: Option<String>,
 }
 
 /// An entry and the folder of its file: relative paths start there.
-struct Entry<T> {
+struct KubeconfigEntry<T> {
     name: String,
     folder: PathBuf,
     value: T,
@@ -32,7 +32,7 @@ struct Entry<T> {
 
 /// What one context leads to. No text in it is empty, and its paths are absolute or relative to the working directory.
 #[derive(Default)]
-pub(super) struct Target {
+pub(super) struct ResolvedContext {
     pub(super) cluster: ClusterEntry,
     pub(super) user: UserEntry,
     pub(super) namespace: Option<String>,
@@ -40,7 +40,7 @@ pub(super) struct Target {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case")]
-struct File {
+struct KubeconfigFile {
     clusters: Option<Vec<NamedCluster>>,
     users: Option<Vec<NamedUser>>,
     contexts: Option<Vec<NamedContext>>,
@@ -184,7 +184,7 @@ impl Kubeconfig {
         };
         let text = decode(bytes).map_err(|error| fault(&error.to_string()))?;
         let options = serde_saphyr::options! { duplicate_keys: serde_saphyr::DuplicateKeyPolicy::LastWins };
-        let documents = serde_saphyr::from_multiple_with_options::<Option<File>>(&text, options);
+        let documents = serde_saphyr::from_multiple_with_options::<Option<KubeconfigFile>>(&text, options);
         let folder = path.parent().unwrap_or(Path::new("")).to_owned();
         for file in documents.map_err(|error| fault(&error.to_string()))?.into_iter().flatten() {
             let clusters = file.clusters.into_iter().flatten().map(|entry| (entry.name, entry.cluster));
@@ -203,7 +203,7 @@ impl Kubeconfig {
     }
 
     /// What the named context leads to, or the current one.
-    pub(super) fn target(&self, context: Option<&str>) -> Result<Target, ConnectError> {
+    pub(super) fn target(&self, context: Option<&str>) -> Result<ResolvedContext, ConnectError> {
         let there = || self.context_names();
         let named = context.filter(|name| !name.is_empty()).or(self.current_context.as_deref());
         let name = named.ok_or_else(|| ConnectError::NoContext { there: there() })?;
@@ -220,15 +220,19 @@ impl Kubeconfig {
         // A user that is not there is nobody in particular: `kubectl proxy` needs no login.
         let user = self.users.iter().find(|entry| Some(&entry.name) == user.as_ref());
         let user = user.map(|user| user.value.clone().in_folder(&user.folder)).unwrap_or_default();
-        Ok(Target { cluster: cluster.value.clone().in_folder(&cluster.folder), user, namespace: present(namespace) })
+        Ok(ResolvedContext { cluster: cluster.value.clone().in_folder(&cluster.folder), user, namespace: present(namespace) })
     }
 }
 
-fn append<T: Default>(to: &mut Vec<Entry<T>>, folder: &Path, entries: impl Iterator<Item = (Option<String>, Option<T>)>) {
+fn append<T: Default>(
+    to: &mut Vec<KubeconfigEntry<T>>,
+    folder: &Path,
+    entries: impl Iterator<Item = (Option<String>, Option<T>)>,
+) {
     for (name, value) in entries {
         let name = name.unwrap_or_default();
         if to.iter().all(|entry| entry.name != name) {
-            to.push(Entry { name, folder: folder.to_owned(), value: value.unwrap_or_default() });
+            to.push(KubeconfigEntry { name, folder: folder.to_owned(), value: value.unwrap_or_default() });
         }
     }
 }

@@ -7,13 +7,13 @@ use secrecy::SecretString;
 
 use crate::connect::error::{ConnectError, LoginError};
 use crate::connect::kubeconfig::{ClusterEntry, UserEntry};
-use crate::connect::plugin::{Attendance, Plugin};
+use crate::connect::plugin::{Interactivity, Plugin};
 
 /// How often a token file is read again: a kubelet replaces a pod's token ahead of its end.
 const REREAD: Duration = Duration::from_secs(50);
 
 /// Where tokens come from.
-pub(super) enum Login {
+pub(super) enum TokenSource {
     /// Nowhere: a certificate, a password or nobody in particular.
     Tokenless,
     /// The kubeconfig.
@@ -30,7 +30,7 @@ pub(super) struct TokenFile {
     last: Mutex<Option<(SecretString, Option<Instant>)>>,
 }
 
-impl Login {
+impl TokenSource {
     /// What a user of the kubeconfig logs in with. A plugin is asked only if there is nothing else.
     pub(super) fn of(user: &UserEntry, cluster: &ClusterEntry) -> Result<Self, ConnectError> {
         let has_certificate = user.client_certificate.is_some() || user.client_certificate_data.is_some();
@@ -54,7 +54,7 @@ impl Login {
             Self::Tokenless => Ok(None),
             Self::Token(token) => Ok(Some(token.clone())),
             Self::File(file) => file.token().map(Some),
-            Self::Plugin(plugin) => Ok(plugin.credentials(Attendance::Unattended).await?.token.clone()),
+            Self::Plugin(plugin) => Ok(plugin.credentials(Interactivity::Unattended).await?.token.clone()),
         }
     }
 }

@@ -29,7 +29,7 @@ const LONGEST_HINT: usize = 400;
 
 /// Whether a plugin may ask a person.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Attendance {
+pub(crate) enum Interactivity {
     /// A command starts: its terminal is the plugin's.
     Attended,
     /// A run is under way: a prompt would wait indefinitely.
@@ -37,7 +37,7 @@ pub(crate) enum Attendance {
 }
 
 /// What a plugin gave.
-pub(crate) struct Credentials {
+pub(crate) struct PluginCredentials {
     pub(crate) token: Option<SecretString>,
     /// A client certificate and its key, both PEM.
     pub(crate) certificate: Option<(String, SecretString)>,
@@ -46,12 +46,12 @@ pub(crate) struct Credentials {
 
 /// One plugin with its settings, and the credentials that it gave last.
 pub(crate) struct Plugin {
-    settings: Settings,
-    last: tokio::sync::Mutex<Option<Arc<Credentials>>>,
+    settings: PluginSettings,
+    last: tokio::sync::Mutex<Option<Arc<PluginCredentials>>>,
 }
 
 #[derive(Clone, PartialEq)]
-struct Settings {
+struct PluginSettings {
     program: String,
     arguments: Vec<String>,
     environment: Vec<(String, String)>,
@@ -67,7 +67,7 @@ static KNOWN: Mutex<Vec<Arc<Plugin>>> = Mutex::new(Vec::new());
 impl Plugin {
     /// The plugin that a kubeconfig names.
     pub(super) fn named(exec: &ExecEntry, cluster: &ClusterEntry) -> Result<Arc<Self>, ConnectError> {
-        let settings = Settings::of(exec, cluster)?;
+        let settings = PluginSettings::of(exec, cluster)?;
         let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(plugin) = known.iter().find(|plugin| plugin.settings == settings) {
             return Ok(plugin.clone());
@@ -78,7 +78,7 @@ impl Plugin {
     }
 
     /// Credentials that have not expired; runs the plugin if there are none.
-    pub(crate) async fn credentials(&self, attendance: Attendance) -> Result<Arc<Credentials>, PluginError> {
+    pub(crate) async fn credentials(&self, attendance: Interactivity) -> Result<Arc<PluginCredentials>, PluginError> {
         // The lock is held while the plugin runs: a person is asked once.
         let mut last = self.last.lock().await;
         if let Some(credentials) = &*last
@@ -92,15 +92,15 @@ impl Plugin {
     }
 
     /// Credentials for a new client. In mid-run there is a new one because the server refused the last credentials.
-    pub(super) async fn begin(&self, attendance: Attendance) -> Result<Arc<Credentials>, PluginError> {
-        if attendance == Attendance::Unattended {
+    pub(super) async fn begin(&self, attendance: Interactivity) -> Result<Arc<PluginCredentials>, PluginError> {
+        if attendance == Interactivity::Unattended {
             *self.last.lock().await = None;
         }
         self.credentials(attendance).await
     }
 }
 
-impl Settings {
+impl PluginSettings {
     fn of(exec: &ExecEntry, cluster: &ClusterEntry) -> Result<Self, ConnectError> {
         let variables =
             exec.env.iter().flatten().map(|one| (one.name.clone().unwrap_or_default(), one.value.clone().unwrap_or_default()));
@@ -118,9 +118,9 @@ impl Settings {
         })
     }
 
-    async fn run(&self, attendance: Attendance) -> Result<Credentials, PluginError> {
+    async fn run(&self, attendance: Interactivity) -> Result<PluginCredentials, PluginError> {
         let program = || self.program.clone();
-        let attended = attendance == Attendance::Attended;
+        let attended = attendance == Interactivity::Attended;
         let interactive = attended && self.takes_input && std::io::stdin().is_terminal();
         let mut command = Command::new(&self.program);
         command.args(&self.arguments).envs(self.environment.iter().cloned()).env("KUBERNETES_EXEC_INFO", self.info(interactive));
@@ -201,13 +201,13 @@ fn one_line(text: &str) -> String {
 }
 
 #[derive(Deserialize)]
-struct Answer {
-    status: Option<Status>,
+struct ExecCredential {
+    status: Option<ExecCredentialStatus>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Status {
+struct ExecCredentialStatus {
     expiration_timestamp: Option<String>,
     token: Option<String>,
     client_certificate_data: Option<String>,
@@ -215,8 +215,8 @@ struct Status {
 }
 
 /// Reads what a plugin printed, JSON or YAML. The parser's own errors quote it, so they are dropped.
-fn credentials(output: &Output) -> Result<Credentials, &'static str> {
-    let answer: Answer = serde_saphyr::from_slice(&output.stdout).map_err(|_| "its output is not an ExecCredential")?;
+fn credentials(output: &Output) -> Result<PluginCredentials, &'static str> {
+    let answer: ExecCredential = serde_saphyr::from_slice(&output.stdout).map_err(|_| "its output is not an ExecCredential")?;
     let status = answer.status.ok_or("its output has no status")?;
     let expires = match status.expiration_timestamp {
         Some(text) => {
@@ -235,5 +235,5 @@ fn credentials(output: &Output) -> Result<Credentials, &'static str> {
     if token.is_none() && certificate.is_none() {
         return Err("there is neither a token nor a certificate");
     }
-    Ok(Credentials { token, certificate, expires })
+    Ok(PluginCredentials { token, certificate, expires })
 }

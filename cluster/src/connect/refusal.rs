@@ -13,13 +13,13 @@ use kube::client::Body;
 use kube::core::Status;
 use windlass_engine::Timestamp;
 
-use crate::error::{Call, Failure};
+use crate::error::{ApiCall, CallFailure};
 
 /// How long a refusal may be one of these. A server reads its roles within seconds; one after the other restarts.
 const SETTLES_WITHIN: Duration = Duration::from_secs(60);
 
 /// When it is worth asking again.
-pub(crate) const ASK_AGAIN: Duration = Duration::from_secs(2);
+pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(2);
 
 /// How long the server may take to say whether it is ready.
 const READY_LIMIT: Duration = Duration::from_secs(5);
@@ -33,11 +33,11 @@ pub(crate) const NOT_READY: &str = "the API server has just started and has not 
 /// What is known of the server's refusals.
 #[derive(Default)]
 pub(crate) struct Refusals {
-    known: Mutex<Known>,
+    known: Mutex<RefusalHistory>,
 }
 
 #[derive(Default)]
-struct Known {
+struct RefusalHistory {
     /// When the server was away last.
     away: Option<Timestamp>,
     /// Permissions that the login was seen to have.
@@ -47,7 +47,7 @@ struct Known {
 }
 
 impl Refusals {
-    fn known(&self) -> std::sync::MutexGuard<'_, Known> {
+    fn known(&self) -> std::sync::MutexGuard<'_, RefusalHistory> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -55,7 +55,7 @@ impl Refusals {
         self.known().away = Some(now);
     }
 
-    pub(crate) fn note_granted(&self, call: &Call) {
+    pub(crate) fn note_granted(&self, call: &ApiCall) {
         let mut known = self.known();
         let permission = key(call);
         known.refused.remove(&permission);
@@ -63,7 +63,7 @@ impl Refusals {
     }
 
     /// Whether a refusal is to be believed.
-    pub(crate) fn is_final(&self, call: &Call, ready: bool, now: Timestamp) -> bool {
+    pub(crate) fn is_final(&self, call: &ApiCall, ready: bool, now: Timestamp) -> bool {
         let mut known = self.known();
         let permission = key(call);
         let had_it = known.granted.contains(&permission);
@@ -75,19 +75,19 @@ impl Refusals {
 }
 
 /// Roles name objects: that one could be read says nothing of the next.
-fn key(call: &Call) -> String {
+fn key(call: &ApiCall) -> String {
     format!("{} {}", call.permission(), call.name.as_deref().unwrap_or_default())
 }
 
 /// What a server that is not ready answers elsewhere: it did not look at the request.
-pub(crate) fn not_ready() -> Failure {
+pub(crate) fn not_ready() -> CallFailure {
     let status = Status::failure(NOT_READY, STARTING).with_code(StatusCode::SERVICE_UNAVAILABLE.as_u16());
-    Failure::Answered { status: status.boxed(), retry_after: Some(ASK_AGAIN) }
+    CallFailure::Answered { status: status.boxed(), retry_after: Some(RETRY_AFTER) }
 }
 
 /// Whether an answer stands for a refusal that will pass.
-pub(crate) fn will_pass(failure: &Failure) -> bool {
-    matches!(failure, Failure::Answered { status, .. } if status.reason == STARTING)
+pub(crate) fn is_transient_refusal(failure: &CallFailure) -> bool {
+    matches!(failure, CallFailure::Answered { status, .. } if status.reason == STARTING)
 }
 
 /// Asks the server itself. One that does not serve the question is taken for ready.
@@ -106,7 +106,7 @@ mod tests {
     /// upstream: api-server-starting-403
     #[test]
     fn a_refusal_is_believed_unless_the_server_may_just_have_started() {
-        let call = |verb| Call { verb, group: String::new(), resource: "nodes".to_owned(), namespace: None, name: None };
+        let call = |verb| ApiCall { verb, group: String::new(), resource: "nodes".to_owned(), namespace: None, name: None };
         let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);
         let refusals = Refusals::default();
         assert!(refusals.is_final(&call("list"), true, at(0)), "a server that is ready knows its roles");

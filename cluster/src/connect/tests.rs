@@ -6,8 +6,8 @@ use rustls::client::danger::ServerCertVerifier as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::*;
-use crate::connect::http_client::Trust;
-use crate::testing::{Fault, Server, clock};
+use crate::connect::http_client::CertificateVerifier;
+use crate::testing::{FakeApiServer, Fault, clock};
 use crate::views::Namespace;
 
 const KUBECONFIG: &str = "
@@ -76,18 +76,18 @@ async fn text_that_is_no_kubeconfig_is_one_line() {
 
 #[tokio::test(start_paused = true)]
 async fn each_refusal_says_what_is_missing() {
-    let check = async |server: Server, expect: &str| {
+    let check = async |server: FakeApiServer, expect: &str| {
         let settings = Settings::simulated(clock());
         let Err(error) = Cluster::from_client(server.client(), settings).await else { panic!("connected") };
         assert_eq!(error.to_string(), expect);
     };
     let failing = |fault: Fault| {
-        let server = Server::healthy();
+        let server = FakeApiServer::healthy();
         server.fail_all(Some(fault));
         server
     };
     check(
-        Server::default(),
+        FakeApiServer::default(),
         "memory:// has no cluster id: its namespace kube-system is missing; choose another context with --context",
     )
     .await;
@@ -107,7 +107,7 @@ async fn each_refusal_says_what_is_missing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_without_a_version_is_known_by_its_oldest_namespace() {
-    let server = Server::default();
+    let server = FakeApiServer::default();
     let mut namespace = Namespace::default();
     (namespace.metadata.name, namespace.metadata.uid) = (Some("kube-system".to_owned()), Some("f0e1".to_owned()));
     server.put(&namespace);
@@ -201,7 +201,7 @@ fn a_servers_certificate_may_be_its_own_authority() {
     // What `openssl req -x509` makes is an authority, and serves as a certificate all the same.
     let (authority, leaf) = (made(IsCa::Ca(BasicConstraints::Unconstrained)), made(IsCa::NoCa));
     let check = |trusted: &[u8], shown: &[u8], name: &str, now: UnixTime| {
-        let trust = Trust::new(&[trusted.to_vec()]).unwrap();
+        let trust = CertificateVerifier::new(&[trusted.to_vec()]).unwrap();
         trust.verify_server_cert(&CertificateDer::from(shown), &[], &ServerName::try_from(name).unwrap(), &[], now).is_ok()
     };
     let (name, now) = ("api.lab.example", UnixTime::now());
@@ -219,7 +219,7 @@ fn a_refused_certificate_is_explained() {
     let shown = params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec();
     let check = |trusted: &[u8], name: &str, now: (i32, u8, u8), expect: &str| {
         let now = Duration::from_secs(rcgen::date_time_ymd(now.0, now.1, now.2).unix_timestamp().cast_unsigned());
-        let trust = Trust::new(&[trusted.to_vec()]).unwrap();
+        let trust = CertificateVerifier::new(&[trusted.to_vec()]).unwrap();
         let (name, now) = (ServerName::try_from(name).unwrap(), UnixTime::since_unix_epoch(now));
         let refused = trust.verify_server_cert(&CertificateDer::from(shown.as_slice()), &[], &name, &[], now).unwrap_err();
         // As it arrives through the connection.

@@ -12,16 +12,16 @@ use tokio::sync::Semaphore;
 use windlass_engine::ActivityError;
 
 use super::{HostTransport, HttpTransport, SSH_FAILED, SSH_MISSING, SshCommand};
-use crate::command::{Ended, find, output};
+use crate::command::{CommandOutput, find, output};
 use crate::connect::error::root_cause;
 use crate::encoding::read_secret;
-use crate::error::Failure;
+use crate::error::CallFailure;
 use crate::openstack::{CloudAccess, clouds};
 use crate::plain_http::PlainHttp;
-use crate::transport::Link;
+use crate::transport::ApiTransport;
 
 /// A jump host lets ten unfinished logins wait (`MaxStartups` of OpenSSH) and refuses some of those beyond.
-const MOST_LOGINS: usize = 8;
+const MAX_LOGINS: usize = 8;
 
 /// What is done over ssh takes no time; a host that does not answer is given up before.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -56,7 +56,7 @@ pub(super) struct DirectHosts {
 
 impl DirectHosts {
     pub(super) fn new(ssh: Option<PathBuf>) -> Self {
-        Self { ssh, logins: Semaphore::new(MOST_LOGINS) }
+        Self { ssh, logins: Semaphore::new(MAX_LOGINS) }
     }
 
     fn program(&self) -> Option<PathBuf> {
@@ -69,22 +69,22 @@ impl HostTransport for DirectHosts {
         self.program().is_some()
     }
 
-    fn run<'a>(&'a self, _: &'a Link, command: SshCommand<'a>) -> BoxFuture<'a, Result<Ended, Failure>> {
+    fn run<'a>(&'a self, _: &'a ApiTransport, command: SshCommand<'a>) -> BoxFuture<'a, Result<CommandOutput, CallFailure>> {
         Box::pin(async move {
-            let program = self.program().ok_or_else(|| Failure::NotSent(SSH_MISSING.to_owned()))?;
+            let program = self.program().ok_or_else(|| CallFailure::NotSent(SSH_MISSING.to_owned()))?;
             // The semaphore is never closed.
             let _permit = self.logins.acquire().await;
             let ended = output(&program, &command.arguments(), LIMIT).await?;
             if ended.code != SSH_FAILED {
                 return Ok(ended);
             }
-            let printed = ended.in_words();
+            let printed = ended.describe();
             let cause = CAUSES.into_iter().find(|cause| printed.contains(cause)).unwrap_or("ssh failed (exit status: 255)");
-            Ok(Ended { stdout: Vec::new(), stderr: cause.into(), code: SSH_FAILED })
+            Ok(CommandOutput { stdout: Vec::new(), stderr: cause.into(), code: SSH_FAILED })
         })
     }
 
-    fn port_is_open<'a>(&self, _: Option<&'a Link>, address: SocketAddr, limit: Duration) -> BoxFuture<'a, Option<bool>> {
+    fn port_is_open<'a>(&self, _: Option<&'a ApiTransport>, address: SocketAddr, limit: Duration) -> BoxFuture<'a, Option<bool>> {
         Box::pin(async move {
             let connection = tokio::time::timeout(limit, TcpStream::connect(address)).await;
             Some(matches!(connection, Ok(Ok(_))))
@@ -121,7 +121,7 @@ impl HttpTransport for DirectHttp {
         })
     }
 
-    fn is_api_server(&self, api: &Link, url: &Uri) -> bool {
+    fn is_api_server(&self, api: &ApiTransport, url: &Uri) -> bool {
         api.address.parse::<Uri>().is_ok_and(|server| server.authority() == url.authority())
     }
 

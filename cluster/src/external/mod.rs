@@ -17,11 +17,11 @@ use windlass_engine::ActivityError;
 
 use self::direct::{DirectHosts, DirectHttp};
 use self::simulated::{InMemoryHttp, SimulatedHosts};
-use crate::command::Ended;
-use crate::error::Failure;
+use crate::command::CommandOutput;
+use crate::error::CallFailure;
 use crate::openstack::CloudAccess;
 use crate::plain_http::PlainHttp;
-use crate::transport::Link;
+use crate::transport::ApiTransport;
 
 /// How hosts and HTTP servers are reached. The default uses the network and `ssh` from the PATH.
 #[derive(Clone)]
@@ -79,9 +79,14 @@ pub(crate) struct SshCommand<'a> {
 pub(crate) trait HostTransport: Send + Sync {
     fn has_ssh(&self) -> bool;
 
-    fn run<'a>(&'a self, api: &'a Link, command: SshCommand<'a>) -> BoxFuture<'a, Result<Ended, Failure>>;
+    fn run<'a>(&'a self, api: &'a ApiTransport, command: SshCommand<'a>) -> BoxFuture<'a, Result<CommandOutput, CallFailure>>;
 
-    fn port_is_open<'a>(&self, api: Option<&'a Link>, address: SocketAddr, limit: Duration) -> BoxFuture<'a, Option<bool>>;
+    fn port_is_open<'a>(
+        &self,
+        api: Option<&'a ApiTransport>,
+        address: SocketAddr,
+        limit: Duration,
+    ) -> BoxFuture<'a, Option<bool>>;
 }
 
 /// Not fenced: callers check the lease first.
@@ -89,7 +94,7 @@ pub(crate) trait HttpTransport: Send + Sync {
     fn client(&self, config: Config) -> BoxFuture<'_, Result<Client, String>>;
 
     /// Whether the API server itself serves `url`.
-    fn is_api_server(&self, api: &Link, url: &Uri) -> bool;
+    fn is_api_server(&self, api: &ApiTransport, url: &Uri) -> bool;
 
     /// Refuses to send credentials to `url` unencrypted, unless the user allowed it.
     fn check_encrypted(&self, allowed: &PlainHttp, url: &str) -> Result<(), String>;

@@ -11,11 +11,11 @@ use serde_json::json;
 use windlass_engine::ActivityError;
 
 use super::{HostTransport, HttpTransport, SshCommand};
-use crate::command::Ended;
-use crate::error::{Call, Failure};
+use crate::command::CommandOutput;
+use crate::error::{ApiCall, CallFailure};
 use crate::openstack::CloudAccess;
 use crate::plain_http::PlainHttp;
-use crate::transport::Link;
+use crate::transport::ApiTransport;
 
 const HOSTS_PATH: &str = "/sim/hosts";
 
@@ -33,33 +33,33 @@ impl HostTransport for SimulatedHosts {
         true
     }
 
-    fn run<'a>(&'a self, api: &'a Link, command: SshCommand<'a>) -> BoxFuture<'a, Result<Ended, Failure>> {
+    fn run<'a>(&'a self, api: &'a ApiTransport, command: SshCommand<'a>) -> BoxFuture<'a, Result<CommandOutput, CallFailure>> {
         let request = Request::post(format!("{HOSTS_PATH}/{}/commands", command.address))
             .header(header::CONTENT_TYPE, "application/json")
             .body(json!({ "words": command.words }).to_string().into());
         Box::pin(async move {
             let body = send(api, "create", command.address, request).await?;
             let SimulatedOutput { stdout, stderr, code } =
-                serde_json::from_slice(&body).map_err(|error| Failure::Unreadable(error.to_string()))?;
-            Ok(Ended { stdout: stdout.into_bytes(), stderr: stderr.into_bytes(), code })
+                serde_json::from_slice(&body).map_err(|error| CallFailure::Unreadable(error.to_string()))?;
+            Ok(CommandOutput { stdout: stdout.into_bytes(), stderr: stderr.into_bytes(), code })
         })
     }
 
-    fn port_is_open<'a>(&self, api: Option<&'a Link>, address: SocketAddr, _: Duration) -> BoxFuture<'a, Option<bool>> {
+    fn port_is_open<'a>(&self, api: Option<&'a ApiTransport>, address: SocketAddr, _: Duration) -> BoxFuture<'a, Option<bool>> {
         let request = Request::get(format!("{HOSTS_PATH}/{}/{}", address.ip(), address.port())).body(Vec::new());
         Box::pin(async move { Some(send(api?, "get", address.ip(), request).await.is_ok()) })
     }
 }
 
 async fn send(
-    api: &Link,
+    api: &ApiTransport,
     verb: &'static str,
     address: IpAddr,
     request: http::Result<Request<Vec<u8>>>,
-) -> Result<Vec<u8>, Failure> {
-    let request = request.map_err(|error| Failure::NotSent(error.to_string()))?;
+) -> Result<Vec<u8>, CallFailure> {
+    let request = request.map_err(|error| CallFailure::NotSent(error.to_string()))?;
     let call =
-        Call { verb, group: String::new(), resource: "hosts".to_owned(), namespace: None, name: Some(address.to_string()) };
+        ApiCall { verb, group: String::new(), resource: "hosts".to_owned(), namespace: None, name: Some(address.to_string()) };
     api.exchange_unfenced(None, call, request).await.map_err(|error| error.failure)
 }
 
@@ -71,7 +71,7 @@ impl HttpTransport for InMemoryHttp {
         Box::pin(async { Ok(self.0.clone()) })
     }
 
-    fn is_api_server(&self, _: &Link, _: &Uri) -> bool {
+    fn is_api_server(&self, _: &ApiTransport, _: &Uri) -> bool {
         true
     }
 

@@ -6,9 +6,9 @@ use futures::FutureExt as _;
 use windlass_engine::ActivityError;
 
 use crate::client::Cluster;
-use crate::command::{Ended, tail};
-use crate::error::{Call, Failure};
-use crate::exec::Purpose;
+use crate::command::{CommandOutput, tail};
+use crate::error::{ApiCall, CallFailure};
+use crate::exec::CommandEffect;
 use crate::external::{SSH_FAILED, SSH_MISSING, SshCommand};
 
 /// A host that somebody may log in to.
@@ -34,35 +34,35 @@ impl<'a> Ssh<'a> {
     }
 
     /// Runs a command there as root, behind the fence; no shell of ours reads it.
-    pub async fn command(&self, words: &[&str], purpose: Purpose) -> Result<Ended, ActivityError> {
+    pub async fn command(&self, words: &[&str], effect: CommandEffect) -> Result<CommandOutput, ActivityError> {
         if !self.cluster.external.hosts.has_ssh() {
             return Err(ActivityError::permanent("no-ssh", SSH_MISSING));
         }
-        let verb = match purpose {
-            Purpose::Look => "get",
-            Purpose::Act => "create",
+        let verb = match effect {
+            CommandEffect::Read => "get",
+            CommandEffect::Write => "create",
         };
         let (resource, name) = ("ssh".to_owned(), Some(self.place()));
-        let call = Call { verb, group: String::new(), resource, namespace: None, name };
+        let call = ApiCall { verb, group: String::new(), resource, namespace: None, name };
         let operation = async {
             let ended = self.run_unfenced(words).await?;
             if ended.code != SSH_FAILED {
                 return Ok(ended);
             }
-            let said = ended.in_words();
-            Err(Failure::Lost(format!("{}; `ssh {}` must log in without a prompt", tail(&said), self.place())))
+            let said = ended.describe();
+            Err(CallFailure::Lost(format!("{}; `ssh {}` must log in without a prompt", tail(&said), self.place())))
         };
         Ok(self.cluster.fenced(call, Some(words), operation).boxed().await?)
     }
 
     /// Reads a file as root. A failed login is not an error: it shows in the exit code.
-    pub async fn read_file(&self, path: &str) -> Result<Ended, Failure> {
+    pub async fn read_file(&self, path: &str) -> Result<CommandOutput, CallFailure> {
         self.run_unfenced(&["cat", path]).await
     }
 
-    async fn run_unfenced(&self, words: &[&str]) -> Result<Ended, Failure> {
+    async fn run_unfenced(&self, words: &[&str]) -> Result<CommandOutput, CallFailure> {
         let command = SshCommand { address: self.address, user: self.user, words };
-        self.cluster.external.hosts.run(&self.cluster.link, command).await
+        self.cluster.external.hosts.run(&self.cluster.transport, command).await
     }
 }
 

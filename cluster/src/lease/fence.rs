@@ -6,15 +6,15 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use windlass_engine::{Clock, Timestamp};
 
-use super::record::{Lost, Standing};
+use super::record::{LeaseRecord, Lost};
 use super::{LEAVES_WITHIN, SETTLES_WITHIN};
-use crate::error::{Call, CallError, Failure};
+use crate::error::{ApiCall, CallError, CallFailure};
 use crate::ids::ClusterId;
 use crate::server_time::ServerTime;
 use crate::views::Lease;
 
 /// Looks at the lease before one write; a machine that is suspended more often has other worries.
-const MOST_LOOKS: u32 = 3;
+const MAX_POLLS: u32 = 3;
 
 /// Guards the writes of whoever took the lease, from then on.
 pub(crate) struct Fence {
@@ -40,15 +40,15 @@ impl Fence {
     }
 
     /// Whether the lease, as it was read, is still ours; once it is not, it never is again.
-    pub(super) fn check(&self, standing: Option<&Standing>, now: Timestamp) -> Result<(), Lost> {
+    pub(super) fn check(&self, current: Option<&LeaseRecord>, now: Timestamp) -> Result<(), Lost> {
         if let Some(lost) = &*self.lost.borrow() {
             return Err(lost.clone());
         }
-        let ours = standing.is_some_and(|standing| standing.holder == self.holder && standing.epoch == self.epoch);
+        let ours = current.is_some_and(|current| current.holder == self.holder && current.epoch == self.epoch);
         if ours {
             return Ok(());
         }
-        let to = standing.filter(|standing| !standing.holder.is_empty()).map(|standing| standing.owner.in_words(now));
+        let to = current.filter(|current| !current.holder.is_empty()).map(|current| current.owner.describe(now));
         let lost = Lost { cluster: self.cluster.clone(), to };
         self.lost.send_replace(Some(lost.clone()));
         Err(lost)
@@ -57,32 +57,32 @@ impl Fence {
     /// Lets a write pass that is sent at once. What can't be found out counts as no: a write that is not sent did nothing.
     pub(crate) async fn admit<F: Future<Output = Result<Option<Lease>, CallError>>>(
         self: &Arc<Self>,
-        call: &Call,
+        call: &ApiCall,
         clock: &dyn Clock,
         time: &ServerTime,
         read_lease: impl Fn() -> F,
-    ) -> Result<Passage, CallError> {
+    ) -> Result<WritePermit, CallError> {
         let refused = |failure| CallError { call: call.clone().into(), failure };
-        for _ in 0..MOST_LOOKS {
+        for _ in 0..MAX_POLLS {
             // From before the look: the answer tells how it was at some time after this.
-            let began = Moment::of(clock);
-            let standing = match read_lease().await {
-                Ok(lease) => lease.as_ref().map(Standing::of),
+            let began = DualInstant::of(clock);
+            let current = match read_lease().await {
+                Ok(lease) => lease.as_ref().map(LeaseRecord::of),
                 // It is the login that has ended, whichever call finds out.
                 Err(error) if error.is_unauthorized() => return Err(error),
                 Err(error) => {
-                    return Err(refused(Failure::NotSent(format!(
+                    return Err(refused(CallFailure::NotSent(format!(
                         "can't tell whether this worker still holds the cluster's \
                                                                  lease: {error}"
                     ))));
                 }
             };
-            self.check(standing.as_ref(), time.at(clock.now())).map_err(|lost| refused(Failure::Fenced(lost.to_string())))?;
+            self.check(current.as_ref(), time.at(clock.now())).map_err(|lost| refused(CallFailure::Fenced(lost.to_string())))?;
             if began.is_recent(clock) {
-                return Ok(Passage { fence: self.clone(), settled: false });
+                return Ok(WritePermit { fence: self.clone(), settled: false });
             }
         }
-        Err(refused(Failure::NotSent("each check of the lease took too long to be reliable".to_owned())))
+        Err(refused(CallFailure::NotSent("each check of the lease took too long to be reliable".to_owned())))
     }
 
     /// Whether a write of ours may still take effect.
@@ -93,19 +93,19 @@ impl Fence {
 }
 
 /// A write that was let through. Dropped before its answer is known, it may still take effect.
-pub(crate) struct Passage {
+pub(crate) struct WritePermit {
     fence: Arc<Fence>,
     settled: bool,
 }
 
-impl Passage {
+impl WritePermit {
     /// Takes note of how the call ended.
-    pub(crate) fn end<T>(mut self, outcome: &Result<T, Failure>) {
-        self.settled = !matches!(outcome, Err(Failure::Lost(_) | Failure::TimedOut(_)));
+    pub(crate) fn end<T>(mut self, outcome: &Result<T, CallFailure>) {
+        self.settled = !matches!(outcome, Err(CallFailure::Lost(_) | CallFailure::TimedOut(_)));
     }
 }
 
-impl Drop for Passage {
+impl Drop for WritePermit {
     fn drop(&mut self) {
         if !self.settled {
             *self.fence.unsettled.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
@@ -115,12 +115,12 @@ impl Drop for Passage {
 
 /// A point in time on two clocks: one that stands still while the machine sleeps, and one that does not.
 #[derive(Clone, Copy)]
-struct Moment {
+struct DualInstant {
     wall: Timestamp,
     monotonic: Instant,
 }
 
-impl Moment {
+impl DualInstant {
     fn of(clock: &dyn Clock) -> Self {
         Self { wall: clock.now(), monotonic: Instant::now() }
     }

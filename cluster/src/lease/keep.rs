@@ -9,16 +9,16 @@ use tokio::task::AbortHandle;
 use windlass_engine::RunId;
 
 use super::fence::Fence;
-use super::record::{self, Adopter, Lost, Standing};
-use super::{LOOK_EVERY, RENEW_EVERY};
+use super::record::{self, Adopter, LeaseRecord, Lost};
+use super::{POLL_INTERVAL, RENEW_EVERY};
 use crate::client::Cluster;
 use crate::error::CallError;
 
 /// Somebody changed the lease between our look and our write so often in a row; not a thing that happens by chance.
-const MOST_TRIES: u32 = 5;
+const MAX_TRIES: u32 = 5;
 
 /// A lease that is ours; it is renewed until this is dropped or given back.
-pub struct Held {
+pub struct LeaseGuard {
     cluster: Arc<Cluster>,
     fence: Arc<Fence>,
     keeper: AbortHandle,
@@ -28,20 +28,20 @@ pub struct Held {
 
 /// What became of a lease that was to be given back.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Release {
+pub enum ReleaseOutcome {
     /// Anybody may take it now.
-    GivenBack,
+    Released,
     /// It stays until its term is over, for a write of ours may still take effect. Only our own journal may take it at once.
-    RunsOut,
+    LeftToExpire,
     /// It was not ours any more.
     Lost(Lost),
 }
 
-impl Held {
+impl LeaseGuard {
     /// Starts to renew the lease that was just taken.
-    pub(super) fn new(cluster: &Arc<Cluster>, fence: Arc<Fence>, journal: String, standing: Standing) -> Self {
+    pub(super) fn new(cluster: &Arc<Cluster>, fence: Arc<Fence>, journal: String, current: LeaseRecord) -> Self {
         let keeper = tokio::spawn(keep(cluster.clone(), fence.clone())).abort_handle();
-        Self { cluster: cluster.clone(), fence, keeper, journal, adopted: standing.adopted }
+        Self { cluster: cluster.clone(), fence, keeper, journal, adopted: current.adopted }
     }
 
     /// Counts the times that the cluster was taken; an older one's writes are refused.
@@ -70,25 +70,25 @@ impl Held {
     }
 
     /// Gives the lease back, unless a write of ours may still be on its way.
-    pub async fn release(self) -> Result<Release, CallError> {
+    pub async fn release(self) -> Result<ReleaseOutcome, CallError> {
         self.keeper.abort();
         if self.fence.is_unsettled() {
-            return Ok(Release::RunsOut);
+            return Ok(ReleaseOutcome::LeftToExpire);
         }
-        for _ in 0..MOST_TRIES {
+        for _ in 0..MAX_TRIES {
             match write(&self.cluster, &self.fence, record::released(self.cluster.time())).await {
-                Ok(()) => return Ok(Release::GivenBack),
-                Err(Trouble::Lost(lost)) => return Ok(Release::Lost(lost)),
+                Ok(()) => return Ok(ReleaseOutcome::Released),
+                Err(LeaseWriteError::Lost(lost)) => return Ok(ReleaseOutcome::Lost(lost)),
                 // The last renewal came between.
-                Err(Trouble::Call(error)) if error.is_precondition() => {}
-                Err(Trouble::Call(error)) => return Err(error),
+                Err(LeaseWriteError::Call(error)) if error.is_precondition() => {}
+                Err(LeaseWriteError::Call(error)) => return Err(error),
             }
         }
-        Ok(Release::RunsOut)
+        Ok(ReleaseOutcome::LeftToExpire)
     }
 }
 
-impl Drop for Held {
+impl Drop for LeaseGuard {
     fn drop(&mut self) {
         self.keeper.abort();
     }
@@ -98,36 +98,36 @@ impl Drop for Held {
 async fn keep(cluster: Arc<Cluster>, fence: Arc<Fence>) {
     let mut pause = RENEW_EVERY;
     loop {
-        tokio::time::sleep(cluster.at_pace(pause)).await;
+        tokio::time::sleep(cluster.scaled(pause)).await;
         pause = match write(&cluster, &fence, record::renewed(cluster.time())).await {
             Ok(()) => RENEW_EVERY,
-            Err(Trouble::Lost(lost)) => {
+            Err(LeaseWriteError::Lost(lost)) => {
                 tracing::warn!(%lost, "the lease is lost");
                 return;
             }
-            Err(Trouble::Call(error)) => {
+            Err(LeaseWriteError::Call(error)) => {
                 tracing::debug!(%error, "the lease could not be renewed");
-                LOOK_EVERY
+                POLL_INTERVAL
             }
         };
     }
 }
 
-enum Trouble {
+enum LeaseWriteError {
     Lost(Lost),
     Call(CallError),
 }
 
-impl From<CallError> for Trouble {
+impl From<CallError> for LeaseWriteError {
     fn from(error: CallError) -> Self {
         Self::Call(error)
     }
 }
 
 /// Changes the lease if it is ours, in the state in which it was seen to be.
-async fn write(cluster: &Cluster, fence: &Fence, parts: Value) -> Result<(), Trouble> {
-    let standing = super::take::read(cluster).await?;
-    fence.check(standing.as_ref(), cluster.time()).map_err(Trouble::Lost)?;
-    super::take::swap(cluster, standing.as_ref(), parts).await?;
+async fn write(cluster: &Cluster, fence: &Fence, parts: Value) -> Result<(), LeaseWriteError> {
+    let current = super::take::read(cluster).await?;
+    fence.check(current.as_ref(), cluster.time()).map_err(LeaseWriteError::Lost)?;
+    super::take::swap(cluster, current.as_ref(), parts).await?;
     Ok(())
 }

@@ -13,10 +13,10 @@ mod record;
 mod take;
 
 pub use holder::{Claim, Holder};
-pub use keep::{Held, Release};
-pub use record::Standing;
-pub use record::{Adopter, Lost, Owner};
-pub use take::{LeaseError, Taking, Tell, adopted_by_others, look, take};
+pub use keep::{LeaseGuard, ReleaseOutcome};
+pub use record::LeaseRecord;
+pub use record::{Adopter, LeaseOwner, Lost};
+pub use take::{AcquireMode, LeaseError, OnProgress, adopted_by_others, check_available, take};
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ const LONGEST_TERM: Duration = Duration::from_secs(300);
 /// A quarter of the term.
 const RENEW_EVERY: Duration = Duration::from_secs(15);
 /// After a renewal that failed; also how often the lease is looked at while its holder is watched.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A write leaves so soon after the look at the lease, or another look is taken.
 const LEAVES_WITHIN: Duration = Duration::from_secs(5);

@@ -23,11 +23,11 @@ const AFTER: &str = " after ";
 
 /// So many adoptions are remembered, the oldest runs are forgotten first: a journal that comes back after so many is a
 /// museum's. A mark has some 190 bytes, and a quarter of a megabyte is all that annotations may take.
-const MOST_MARKS: usize = 500;
+const MAX_MARKS: usize = 500;
 
 /// The lease as it was read.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Standing {
+pub struct LeaseRecord {
     /// The object's version, for a write that must not meet another state.
     pub(super) version: String,
     /// Empty if it is free.
@@ -36,13 +36,13 @@ pub struct Standing {
     pub(super) epoch: u64,
     /// How long it holds without being renewed.
     pub term: Duration,
-    pub owner: Owner,
+    pub owner: LeaseOwner,
     pub(super) adopted: BTreeMap<RunId, Adopter>,
 }
 
 /// Whoever holds a lease, or held it last.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Owner {
+pub struct LeaseOwner {
     /// The person: `ana@laptop-1`.
     pub who: String,
     /// The worker's process.
@@ -84,10 +84,10 @@ impl fmt::Display for Lost {
     }
 }
 
-impl Standing {
+impl LeaseRecord {
     pub fn of(lease: &Lease) -> Self {
         let spec = &lease.spec;
-        let owner = Owner {
+        let owner = LeaseOwner {
             who: lease.annotation(WHO).unwrap_or(&spec.holder_identity).to_owned(),
             pid: lease.annotation(PID).and_then(|pid| pid.parse().ok()),
             since: spec.acquire_time.map(Timestamp::from),
@@ -106,7 +106,7 @@ impl Standing {
     }
 }
 
-impl Standing {
+impl LeaseRecord {
     /// Whether nobody holds it.
     pub fn is_free(&self) -> bool {
         self.holder.is_empty()
@@ -133,9 +133,9 @@ fn marked(claim: &Claim, before: Option<&Adopter>) -> String {
     format!("{journal} {}{after}", claim.who)
 }
 
-impl Owner {
+impl LeaseOwner {
     /// `ana@laptop-1 (windlass pid 4242, since 2026-03-02 06:00Z, renewed 4 s ago)`, when it is `now` on the cluster.
-    pub fn in_words(&self, now: Timestamp) -> String {
+    pub fn describe(&self, now: Timestamp) -> String {
         let pid = self.pid.map(|pid| format!("windlass pid {pid}"));
         let since = self.since.map(|since| format!("since {}", since.to_datetime().format("%Y-%m-%d %H:%MZ")));
         let renewed = self.renewed.map(|renewed| format!("renewed {} ago", rounded(now.since(renewed))));
@@ -156,7 +156,7 @@ fn rounded(span: Duration) -> String {
 /// What makes the lease ours: its parts under `metadata.annotations` and `spec`.
 pub(super) fn taken(
     claim: &Claim,
-    before: Option<&Standing>,
+    before: Option<&LeaseRecord>,
     reason: Option<&str>,
     adopting: &[RunId],
     now: Timestamp,
@@ -185,9 +185,9 @@ pub(super) fn taken(
 }
 
 /// The oldest marks beyond what is kept; ids of runs sort by the time they were created.
-fn outdated<'a>(before: &'a Standing, adopting: &'a [RunId]) -> impl Iterator<Item = RunId> + 'a {
+fn outdated<'a>(before: &'a LeaseRecord, adopting: &'a [RunId]) -> impl Iterator<Item = RunId> + 'a {
     let kept: Vec<RunId> = before.adopted.keys().copied().filter(|run| !adopting.contains(run)).collect();
-    let beyond = (kept.len() + adopting.len()).saturating_sub(MOST_MARKS);
+    let beyond = (kept.len() + adopting.len()).saturating_sub(MAX_MARKS);
     kept.into_iter().take(beyond)
 }
 
@@ -236,8 +236,8 @@ mod tests {
         Claim { holder, who: "ana@laptop-1".to_owned(), pid: 4242 }
     }
 
-    fn read(parts: &Value) -> Standing {
-        Standing::of(&serde_json::from_value(parts.clone()).unwrap())
+    fn read(parts: &Value) -> LeaseRecord {
+        LeaseRecord::of(&serde_json::from_value(parts.clone()).unwrap())
     }
 
     #[test]
@@ -245,17 +245,17 @@ mod tests {
         let at = Timestamp::from_micros(1_772_431_200_000_007);
         let (epoch, parts) = taken(&claim(), None, None, &[run(7)], at);
         assert_eq!((epoch, &parts["spec"]["renewTime"]), (1, &json!("2026-03-02T06:00:00.000007Z")));
-        let standing = read(&created(parts));
-        assert_eq!(standing.holder, claim().holder.to_string());
-        assert_eq!((standing.epoch, standing.term), (1, TERM));
+        let current = read(&created(parts));
+        assert_eq!(current.holder, claim().holder.to_string());
+        assert_eq!((current.epoch, current.term), (1, TERM));
         let ana = Adopter { journal: "0198-a".to_owned(), who: "ana@laptop-1".to_owned(), after: None };
-        assert_eq!(standing.adopted[&run(7)], ana);
+        assert_eq!(current.adopted[&run(7)], ana);
         let now = at.plus(Duration::from_secs(4));
-        assert_eq!(standing.owner.in_words(now), "ana@laptop-1 (windlass pid 4242, since 2026-03-02 06:00Z, renewed 4 s ago)");
+        assert_eq!(current.owner.describe(now), "ana@laptop-1 (windlass pid 4242, since 2026-03-02 06:00Z, renewed 4 s ago)");
         // A clock that goes ahead of the cluster's makes no negative age.
-        assert!(standing.owner.in_words(Timestamp::from_micros(0)).contains("renewed 0 s ago"));
-        let (epoch, over) = taken(&claim(), Some(&standing), Some("laptop lost"), &[], at);
-        assert_eq!((epoch, read(&over).owner.in_words(now).contains("taken over: laptop lost")), (2, true));
+        assert!(current.owner.describe(Timestamp::from_micros(0)).contains("renewed 0 s ago"));
+        let (epoch, over) = taken(&claim(), Some(&current), Some("laptop lost"), &[], at);
+        assert_eq!((epoch, read(&over).owner.describe(now).contains("taken over: laptop lost")), (2, true));
     }
 
     /// Seen to fail with our own mark overwritten by a second adoption.
@@ -265,29 +265,29 @@ mod tests {
             let claim = claim();
             Claim { holder: Holder { journal: journal.to_owned(), ..claim.holder }, ..claim }
         };
-        let mut standing = None;
+        let mut current = None;
         for (journal, expect) in
             [("a", None), ("a", None), ("b", Some("a")), ("b", Some("a")), ("c", Some("b")), ("b", Some("c"))]
         {
-            let (_, parts) = taken(&claim(journal), standing.as_ref(), Some("lost"), &[run(7)], Timestamp::default());
+            let (_, parts) = taken(&claim(journal), current.as_ref(), Some("lost"), &[run(7)], Timestamp::default());
             let now = read(&created(parts));
             let mark = &now.adopted[&run(7)];
             assert_eq!((mark.journal.as_str(), mark.who.as_str(), mark.after.as_deref()), (journal, "ana@laptop-1", expect));
-            standing = Some(now);
+            current = Some(now);
         }
     }
 
     #[test]
     fn a_lease_of_somebody_elses_making_is_understood() {
-        let standing = read(&json!({"metadata": {"annotations": {"windlass.dev/run-x": "1", "a": "b"}}, "spec": {
+        let current = read(&json!({"metadata": {"annotations": {"windlass.dev/run-x": "1", "a": "b"}}, "spec": {
             "holderIdentity": "somebody", "leaseTransitions": -3, "leaseDurationSeconds": null}}));
-        assert_eq!((standing.epoch, standing.term, standing.adopted.len()), (0, TERM, 0));
-        assert_eq!(standing.owner.in_words(Timestamp::default()), "somebody");
+        assert_eq!((current.epoch, current.term, current.adopted.len()), (0, TERM, 0));
+        assert_eq!(current.owner.describe(Timestamp::default()), "somebody");
     }
 
     #[test]
     fn the_oldest_adoptions_are_forgotten_first() {
-        let all: Vec<RunId> = (0..MOST_MARKS).map(run).collect();
+        let all: Vec<RunId> = (0..MAX_MARKS).map(run).collect();
         let (_, parts) = taken(&claim(), None, None, &all, Timestamp::default());
         let full = read(&created(parts));
         let (_, next) = taken(&claim(), Some(&full), None, &[run(9), run(1_000)], Timestamp::default());

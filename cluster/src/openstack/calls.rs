@@ -11,11 +11,11 @@ use tokio::sync::Mutex;
 use windlass_engine::ActivityError;
 
 use super::clouds::CloudAccess;
-use super::login::{self, Session, TOKEN};
-use super::objects::{Resource, Service};
-use super::wire::{self, Answer};
+use super::login::{self, KeystoneSession, TOKEN};
+use super::objects::{CloudService, Resource};
+use super::wire::{self, CloudResponse};
 use crate::client::Cluster;
-use crate::error::{Call, CallError, Failure};
+use crate::error::{ApiCall, CallError, CallFailure};
 use crate::external::HttpTransport;
 use crate::plain_http::PlainHttp;
 
@@ -27,7 +27,7 @@ const PAGE: usize = 500;
 pub(crate) struct Clouds {
     /// A login that was handed in, for a simulated cluster; else `clouds.yaml` is read.
     pub(crate) given: Option<CloudAccess>,
-    open: Mutex<BTreeMap<String, Arc<Account>>>,
+    open: Mutex<BTreeMap<String, Arc<CloudAccount>>>,
 }
 
 impl Clouds {
@@ -37,18 +37,18 @@ impl Clouds {
 }
 
 /// One login, its token, and the connections to the services.
-pub(crate) struct Account {
+pub(crate) struct CloudAccount {
     access: CloudAccess,
     plain_http: PlainHttp,
     http: Arc<dyn HttpTransport>,
-    session: Mutex<Option<Session>>,
+    session: Mutex<Option<KeystoneSession>>,
     clients: Mutex<BTreeMap<String, kube::Client>>,
 }
 
 /// A cloud, as one cluster's activities use it.
 pub struct Cloud<'a> {
     cluster: &'a Cluster,
-    account: Arc<Account>,
+    account: Arc<CloudAccount>,
 }
 
 impl Cluster {
@@ -66,7 +66,7 @@ impl Cluster {
         let plain_http = self.plain_http().clone();
         let refused = |why| ActivityError::permanent("plain-http", format!("cloud {name}: {why}"));
         http.check_encrypted(&plain_http, &access.auth_url).map_err(refused)?;
-        let account = Arc::new(Account { access, plain_http, http, session: Mutex::default(), clients: Mutex::default() });
+        let account = Arc::new(CloudAccount { access, plain_http, http, session: Mutex::default(), clients: Mutex::default() });
         open.insert(name.to_owned(), account.clone());
         Ok(Cloud { cluster: self, account })
     }
@@ -100,19 +100,19 @@ impl Cloud<'_> {
     }
 
     /// Asks for one object to be deleted; whether it was there.
-    pub async fn delete<R: Resource>(&self, id: &str, query: &str) -> Result<bool, CallFailed> {
+    pub async fn delete<R: Resource>(&self, id: &str, query: &str) -> Result<bool, CloudError> {
         let path = format!("{}/{}{query}", R::PATH, checked::<R>(id)?);
         match self.call(call_on::<R>("delete", Some(id)), Method::DELETE, R::SERVICE, &path, None).await {
             Ok(_) => Ok(true),
             Err(error) if error.is_not_found() => Ok(false),
-            Err(error) => Err(CallFailed::of(error)),
+            Err(error) => Err(CloudError::of(error)),
         }
     }
 
     /// Asks for a change of one object that has a name of its own: `remove_router_interface`.
-    pub async fn change<R: Resource>(&self, method: Method, id: &str, change: &str, body: &Value) -> Result<Value, CallFailed> {
+    pub async fn change<R: Resource>(&self, method: Method, id: &str, change: &str, body: &Value) -> Result<Value, CloudError> {
         let path = format!("{}/{}/{change}", R::PATH, checked::<R>(id)?);
-        self.call(call_on::<R>("update", Some(id)), method, R::SERVICE, &path, Some(body)).await.map_err(CallFailed::of)
+        self.call(call_on::<R>("update", Some(id)), method, R::SERVICE, &path, Some(body)).await.map_err(CloudError::of)
     }
 
     /// Reads what stands below one object: `os-instance-actions`.
@@ -123,9 +123,9 @@ impl Cloud<'_> {
 
     fn call<'a>(
         &'a self,
-        call: Call,
+        call: ApiCall,
         method: Method,
-        service: Service,
+        service: CloudService,
         path: &'a str,
         body: Option<&'a Value>,
     ) -> BoxFuture<'a, Result<Value, CallError>> {
@@ -136,47 +136,53 @@ impl Cloud<'_> {
 
 /// A call that a service refused because of how things are, or that failed.
 #[derive(Debug)]
-pub enum CallFailed {
+pub enum CloudError {
     /// Something else still needs the object, or it is being changed: said the service.
     Conflict(String),
     /// Anything else.
     Other(ActivityError),
 }
 
-impl CallFailed {
+impl CloudError {
     fn of(error: CallError) -> Self {
         let conflict = match &error.failure {
-            Failure::Answered { status, .. } if status.code == 409 => Some(status.message.clone()),
-            Failure::Answered { .. }
-            | Failure::NotSent(_)
-            | Failure::Lost(_)
-            | Failure::TimedOut(_)
-            | Failure::NoCredentials(_)
-            | Failure::Fenced(_)
-            | Failure::Unreadable(_) => None,
+            CallFailure::Answered { status, .. } if status.code == 409 => Some(status.message.clone()),
+            CallFailure::Answered { .. }
+            | CallFailure::NotSent(_)
+            | CallFailure::Lost(_)
+            | CallFailure::TimedOut(_)
+            | CallFailure::NoCredentials(_)
+            | CallFailure::Fenced(_)
+            | CallFailure::Unreadable(_) => None,
         };
         conflict.map_or_else(|| Self::Other(error.into()), Self::Conflict)
     }
 }
 
-impl From<ActivityError> for CallFailed {
+impl From<ActivityError> for CloudError {
     fn from(error: ActivityError) -> Self {
         Self::Other(error)
     }
 }
 
-impl From<CallFailed> for ActivityError {
-    fn from(failed: CallFailed) -> Self {
+impl From<CloudError> for ActivityError {
+    fn from(failed: CloudError) -> Self {
         match failed {
-            CallFailed::Conflict(said) => Self::transient("in-use", said),
-            CallFailed::Other(error) => error,
+            CloudError::Conflict(said) => Self::transient("in-use", said),
+            CloudError::Other(error) => error,
         }
     }
 }
 
-impl Account {
+impl CloudAccount {
     /// Sends one request. A token that has ended did nothing, and is replaced once.
-    async fn answer(&self, method: Method, service: Service, path: &str, body: Option<&Value>) -> Result<Answer, Failure> {
+    async fn answer(
+        &self,
+        method: Method,
+        service: CloudService,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<CloudResponse, CallFailure> {
         let mut is_second = false;
         loop {
             let session = self.session(is_second).await?;
@@ -187,7 +193,7 @@ impl Account {
                 request = request.header(header::CONTENT_TYPE, "application/json");
             }
             let text = body.map(|body| body.to_string().into_bytes()).unwrap_or_default();
-            let request = request.body(text).map_err(|error| Failure::NotSent(error.to_string()))?;
+            let request = request.body(text).map_err(|error| CallFailure::NotSent(error.to_string()))?;
             let answer = wire::send(self.client(server).await?, request).await?;
             if answer.status == StatusCode::UNAUTHORIZED && !is_second {
                 is_second = true;
@@ -197,7 +203,7 @@ impl Account {
         }
     }
 
-    async fn session(&self, renew: bool) -> Result<Session, Failure> {
+    async fn session(&self, renew: bool) -> Result<KeystoneSession, CallFailure> {
         let mut session = self.session.lock().await;
         match &*session {
             Some(session) if !renew => Ok(session.clone()),
@@ -211,9 +217,9 @@ impl Account {
         }
     }
 
-    async fn client(&self, server: &str) -> Result<kube::Client, Failure> {
+    async fn client(&self, server: &str) -> Result<kube::Client, CallFailure> {
         // The catalogue may name unencrypted services behind an encrypted login.
-        self.http.check_encrypted(&self.plain_http, server).map_err(Failure::NotSent)?;
+        self.http.check_encrypted(&self.plain_http, server).map_err(CallFailure::NotSent)?;
         let mut clients = self.clients.lock().await;
         if let Some(client) = clients.get(server) {
             return Ok(client.clone());
@@ -226,14 +232,16 @@ impl Account {
 }
 
 /// A login that failed, however it did, sent nothing of what was to be done.
-fn not_sent(failure: Failure) -> Failure {
+fn not_sent(failure: CallFailure) -> CallFailure {
     match failure {
-        Failure::NoCredentials(_) | Failure::NotSent(_) => failure,
-        Failure::Answered { status, .. } => {
-            Failure::NotSent(format!("the login failed with {}: {}", status.code, status.message))
+        CallFailure::NoCredentials(_) | CallFailure::NotSent(_) => failure,
+        CallFailure::Answered { status, .. } => {
+            CallFailure::NotSent(format!("the login failed with {}: {}", status.code, status.message))
         }
-        Failure::Lost(why) | Failure::Unreadable(why) | Failure::Fenced(why) => Failure::NotSent(format!("the login: {why}")),
-        Failure::TimedOut(limit) => Failure::NotSent(format!("the login: no answer within {} s", limit.as_secs())),
+        CallFailure::Lost(why) | CallFailure::Unreadable(why) | CallFailure::Fenced(why) => {
+            CallFailure::NotSent(format!("the login: {why}"))
+        }
+        CallFailure::TimedOut(limit) => CallFailure::NotSent(format!("the login: no answer within {} s", limit.as_secs())),
     }
 }
 
@@ -244,9 +252,9 @@ fn checked<R: Resource>(id: &str) -> Result<&str, ActivityError> {
     if is_id { Ok(id) } else { Err(bad()) }
 }
 
-fn call_on<R: Resource>(verb: &'static str, id: Option<&str>) -> Call {
+fn call_on<R: Resource>(verb: &'static str, id: Option<&str>) -> ApiCall {
     let resource = R::PATH.rsplit('/').next().unwrap_or(R::PATH).to_owned();
-    Call { verb, group: "openstack".to_owned(), resource, namespace: None, name: id.map(str::to_owned) }
+    ApiCall { verb, group: "openstack".to_owned(), resource, namespace: None, name: id.map(str::to_owned) }
 }
 
 fn read<T: serde::de::DeserializeOwned>(value: Value) -> Result<T, ActivityError> {

@@ -48,7 +48,7 @@ pub struct CloudAccess {
     /// Keystone's address: `https://cloud.example.com:5000/v3`.
     pub auth_url: String,
     /// Who logs in.
-    pub login: Login,
+    pub login: CloudLogin,
     /// Whose services, where the cloud has several regions.
     pub region: Option<String>,
     /// Which of a service's addresses: `public`, `internal`, `admin`.
@@ -60,14 +60,14 @@ pub struct CloudAccess {
 impl CloudAccess {
     /// With a credential made for one purpose, at the public addresses of whatever region.
     pub fn application(auth_url: &str, id: &str, secret: Secret) -> Self {
-        let login = Login::Application { id: id.to_owned(), secret };
+        let login = CloudLogin::Application { id: id.to_owned(), secret };
         Self { auth_url: auth_url.to_owned(), login, region: None, interface: "public".to_owned(), ca_file: None }
     }
 }
 
 /// Who logs in at a cloud.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Login {
+pub enum CloudLogin {
     /// A credential made for one purpose, by its id.
     Application {
         /// Its id.
@@ -78,17 +78,17 @@ pub enum Login {
     /// A user, in a project.
     Password {
         /// The user.
-        user: Named,
+        user: KeystoneRef,
         /// Their password.
         password: Secret,
         /// The project.
-        project: Named,
+        project: KeystoneRef,
     },
 }
 
 /// A user or project: by id, or by a name in a domain.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Named {
+pub enum KeystoneRef {
     /// By its id.
     Id(String),
     /// By its name.
@@ -111,14 +111,14 @@ pub enum Domain {
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
-struct File {
-    clouds: BTreeMap<String, Entry>,
+struct CloudsFile {
+    clouds: BTreeMap<String, CloudEntry>,
 }
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
-struct Entry {
-    auth: Auth,
+struct CloudEntry {
+    auth: CloudAuth,
     auth_type: Option<String>,
     region_name: Option<String>,
     interface: Option<String>,
@@ -128,7 +128,7 @@ struct Entry {
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
-struct Auth {
+struct CloudAuth {
     auth_url: Option<String>,
     username: Option<String>,
     user_id: Option<String>,
@@ -189,7 +189,7 @@ fn unusable(path: &Path, why: &str) -> ActivityError {
 }
 
 /// The error says where the mistake is, and never repeats what could not be read: that may be a password.
-fn clouds_in(text: &str) -> Result<File, String> {
+fn clouds_in(text: &str) -> Result<CloudsFile, String> {
     serde_saphyr::from_str(text).map_err(|error| {
         let line = error.location().map_or(1, |at| at.line());
         format!("line {line} is not valid in a clouds.yaml")
@@ -230,8 +230,8 @@ fn parse(text: &str, secrets: Option<&str>, name: &str, base: &Path) -> Result<C
     })
 }
 
-impl Entry {
-    fn login(&self, name: &str) -> Result<Login, String> {
+impl CloudEntry {
+    fn login(&self, name: &str) -> Result<CloudLogin, String> {
         let auth = &self.auth;
         let kind = self.auth_type.as_deref().unwrap_or(match auth.application_credential_id {
             Some(_) => "v3applicationcredential",
@@ -242,7 +242,7 @@ impl Entry {
                 let missing = |what: &str| format!("cloud {name} has no application_credential_{what}");
                 let id = auth.application_credential_id.clone().ok_or_else(|| missing("id"))?;
                 let secret = auth.application_credential_secret.clone().filter(|secret| !secret.is_empty());
-                Ok(Login::Application { id, secret: secret.ok_or_else(|| missing("secret"))? })
+                Ok(CloudLogin::Application { id, secret: secret.ok_or_else(|| missing("secret"))? })
             }
             "password" | "v3password" => {
                 let domain = |id: &Option<String>, name: &Option<String>| {
@@ -254,14 +254,14 @@ impl Entry {
                     }
                 };
                 let named = |id: &Option<String>, name: &Option<String>, domain| match (id, name) {
-                    (Some(id), _) => Some(Named::Id(id.clone())),
-                    (None, Some(name)) => Some(Named::Name { name: name.clone(), domain }),
+                    (Some(id), _) => Some(KeystoneRef::Id(id.clone())),
+                    (None, Some(name)) => Some(KeystoneRef::Name { name: name.clone(), domain }),
                     (None, None) => None,
                 };
                 let user = named(&auth.user_id, &auth.username, domain(&auth.user_domain_id, &auth.user_domain_name));
                 let project =
                     named(&auth.project_id, &auth.project_name, domain(&auth.project_domain_id, &auth.project_domain_name));
-                Ok(Login::Password {
+                Ok(CloudLogin::Password {
                     user: user.ok_or(format!("cloud {name} has no username"))?,
                     password: auth.password.clone().filter(|p| !p.is_empty()).ok_or(format!("cloud {name} has no password"))?,
                     project: project.ok_or(format!("cloud {name} has no project_name"))?,
@@ -281,7 +281,7 @@ mod tests {
         assert_eq!(found, expect.map_err(str::to_owned), "{text}");
     }
 
-    fn access(login: Login) -> CloudAccess {
+    fn access(login: CloudLogin) -> CloudAccess {
         let auth_url = "https://cloud.example.com:5000/v3".to_owned();
         CloudAccess { auth_url, login, region: None, interface: "public".to_owned(), ca_file: None }
     }
@@ -290,7 +290,7 @@ mod tests {
     fn logins_are_read_as_openstacks_own_tools_read_them() {
         let application = "clouds:\n  prod:\n    auth_type: v3applicationcredential\n    region_name: west\n    interface: internalURL\n    \
              cacert: ca.pem\n    auth:\n      auth_url: https://cloud.example.com:5000/v3\n      application_credential_id: a1\n";
-        let login = Login::Application { id: "a1".to_owned(), secret: Secret::new("s3cret") };
+        let login = CloudLogin::Application { id: "a1".to_owned(), secret: Secret::new("s3cret") };
         let expect = CloudAccess {
             region: Some("west".to_owned()),
             interface: "internal".to_owned(),
@@ -304,9 +304,9 @@ mod tests {
 
         let password = "clouds:\n  prod:\n    auth:\n      auth_url: https://cloud.example.com:5000/v3\n      username: ops\n      \
              password: hunter2\n      project_name: clusters\n      user_domain_name: Default\n";
-        let user = Named::Name { name: "ops".to_owned(), domain: Domain::Name("Default".to_owned()) };
-        let project = Named::Name { name: "clusters".to_owned(), domain: Domain::Id("default".to_owned()) };
-        check(password, None, Ok(access(Login::Password { user, password: Secret::new("hunter2"), project })));
+        let user = KeystoneRef::Name { name: "ops".to_owned(), domain: Domain::Name("Default".to_owned()) };
+        let project = KeystoneRef::Name { name: "clusters".to_owned(), domain: Domain::Id("default".to_owned()) };
+        check(password, None, Ok(access(CloudLogin::Password { user, password: Secret::new("hunter2"), project })));
         check(&password.replace("prod", "test"), None, Err("it has no cloud \"prod\", only: test; choose one of these"));
         check(
             &password.replace("    auth:", "    verify: false\n    auth:"),
@@ -325,7 +325,7 @@ mod tests {
 
     #[test]
     fn a_secret_is_shown_nowhere() {
-        let login = Login::Application { id: "a1".to_owned(), secret: Secret::new("s3cret") };
+        let login = CloudLogin::Application { id: "a1".to_owned(), secret: Secret::new("s3cret") };
         assert!(!format!("{:?}", access(login)).contains("s3cret"));
         let error = parse("clouds: [hunter2", None, "prod", Path::new("/")).unwrap_err();
         assert!(!error.contains("hunter2"), "{error}");

@@ -11,9 +11,9 @@ mod objects;
 mod wire;
 
 pub(crate) use calls::Clouds;
-pub use calls::{CallFailed, Cloud};
+pub use calls::{Cloud, CloudError};
 pub use clouds::{CloudAccess, Secret};
 pub use objects::{
-    Balancer, FloatingIp, GroupRule, Network, Port, Resource, Router, SecurityGroup, Server, Service, SubPort, Subnet,
+    Balancer, CloudService, FloatingIp, GroupRule, Network, Port, Resource, Router, SecurityGroup, Server, SubPort, Subnet,
     SubnetPool, Trunk,
 };

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// One of the cloud's services.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Service {
+pub enum CloudService {
     /// Nova.
     Compute,
     /// Neutron.
@@ -14,7 +14,7 @@ pub enum Service {
     LoadBalancer,
 }
 
-impl Service {
+impl CloudService {
     /// Every one.
     pub const ALL: [Self; 3] = [Self::Compute, Self::Network, Self::LoadBalancer];
 
@@ -40,7 +40,7 @@ impl Service {
 /// A kind of object of the cloud.
 pub trait Resource: DeserializeOwned + Send {
     /// The service that has it.
-    const SERVICE: Service;
+    const SERVICE: CloudService;
     /// Its collection's path under the service's version, and what it is called in permissions and messages: `networks`.
     const PATH: &'static str;
     /// The path of a list that tells more than ids and names, where that is another one.
@@ -61,7 +61,7 @@ pub trait Resource: DeserializeOwned + Send {
 macro_rules! resource {
     ($kind:ident, $service:ident, $path:literal, $many:literal, $one:literal $(, $list:literal)?) => {
         impl Resource for $kind {
-            const SERVICE: Service = Service::$service;
+            const SERVICE: CloudService = CloudService::$service;
             const PATH: &'static str = $path;
             $(const LIST: &'static str = $list;)?
             const MANY: &'static str = $many;

@@ -10,7 +10,7 @@ use kube::{Client, Config};
 use serde_json::Value;
 
 use crate::connect::error::{root_cause, sending_failed};
-use crate::error::Failure;
+use crate::error::CallFailure;
 use crate::external::HttpTransport;
 use crate::transport::CALL_LIMIT;
 
@@ -18,35 +18,35 @@ use crate::transport::CALL_LIMIT;
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 
 /// A page of 500 ports is half a megabyte.
-const LARGEST_ANSWER: usize = 32 * 1024 * 1024;
+const MAX_RESPONSE_BYTES: usize = 32 * 1024 * 1024;
 
 /// How much of what a service says is repeated.
 const SHOWN: usize = 400;
 
 /// What was answered, whether or not it is a refusal.
-pub(super) struct Answer {
+pub(super) struct CloudResponse {
     pub(super) status: StatusCode,
     pub(super) headers: HeaderMap,
     pub(super) body: Vec<u8>,
 }
 
-impl Answer {
+impl CloudResponse {
     /// The answer as JSON, unless it refuses.
-    pub(super) fn json(self) -> Result<Value, Failure> {
+    pub(super) fn json(self) -> Result<Value, CallFailure> {
         if !self.status.is_success() {
             return Err(self.refusal());
         }
         if self.body.is_empty() {
             return Ok(Value::Null);
         }
-        serde_json::from_slice(&self.body).map_err(|error| Failure::Unreadable(error.to_string()))
+        serde_json::from_slice(&self.body).map_err(|error| CallFailure::Unreadable(error.to_string()))
     }
 
-    pub(super) fn refusal(&self) -> Failure {
+    pub(super) fn refusal(&self) -> CallFailure {
         let wait = self.headers.get(http::header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
         let words = said(&self.body).unwrap_or_else(|| self.status.canonical_reason().unwrap_or("no reason given").to_owned());
         let status = Status::failure(&words, "").with_code(self.status.as_u16()).boxed();
-        Failure::Answered { status, retry_after: wait.map(Duration::from_secs) }
+        CallFailure::Answered { status, retry_after: wait.map(Duration::from_secs) }
     }
 }
 
@@ -62,8 +62,8 @@ fn said(body: &[u8]) -> Option<String> {
 
 /// A client for all addresses of one server, on the same HTTP and TLS stack as the cluster's, without its credentials, its proxy or
 /// kube's hidden retries.
-pub(super) async fn client(http: &dyn HttpTransport, server: &str, ca_file: Option<PathBuf>) -> Result<Client, Failure> {
-    let not_sent = |why: String| Failure::NotSent(why);
+pub(super) async fn client(http: &dyn HttpTransport, server: &str, ca_file: Option<PathBuf>) -> Result<Client, CallFailure> {
+    let not_sent = |why: String| CallFailure::NotSent(why);
     let base: Uri = server.parse().map_err(|error| not_sent(format!("{server:?} is not a valid address: {error}")))?;
     let mut config = Config::new(base);
     config.connect_timeout = Some(CONNECT_LIMIT);
@@ -72,17 +72,17 @@ pub(super) async fn client(http: &dyn HttpTransport, server: &str, ca_file: Opti
 }
 
 /// Sends a request and reads its answer.
-pub(super) async fn send(client: Client, request: Request<Vec<u8>>) -> Result<Answer, Failure> {
+pub(super) async fn send(client: Client, request: Request<Vec<u8>>) -> Result<CloudResponse, CallFailure> {
     let exchange = async {
         let response = client.send(request.map(kube::client::Body::from)).await.map_err(|error| sending_failed(&error))?;
         let (parts, body) = response.into_parts();
-        let body = Limited::new(body, LARGEST_ANSWER).collect().await.map_err(|error| {
+        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|error| {
             let cause: &(dyn std::error::Error + 'static) = error.as_ref();
-            Failure::Lost(root_cause(cause))
+            CallFailure::Lost(root_cause(cause))
         })?;
-        Ok(Answer { status: parts.status, headers: parts.headers, body: body.to_bytes().to_vec() })
+        Ok(CloudResponse { status: parts.status, headers: parts.headers, body: body.to_bytes().to_vec() })
     };
-    tokio::time::timeout(CALL_LIMIT, exchange).await.unwrap_or(Err(Failure::TimedOut(CALL_LIMIT)))
+    tokio::time::timeout(CALL_LIMIT, exchange).await.unwrap_or(Err(CallFailure::TimedOut(CALL_LIMIT)))
 }
 
 /// An address in two parts: `https://host:port`, and the path without a slash at its end.

@@ -10,11 +10,11 @@ mod secret;
 mod target;
 
 pub use read::read_cluster;
-pub use target::ClusterMirror;
+pub use target::ClusterReplica;
 
 use windlass_engine::replica::ReplicaError;
 
-use crate::error::{CallError, Failure};
+use crate::error::{CallError, CallFailure};
 
 /// How large a piece gets, in bytes. The last one is written anew with each commit, so small ones spare the cluster's etcd.
 pub const CHUNK_BYTES: usize = 64 << 10;
@@ -23,7 +23,7 @@ pub const CHUNK_BYTES: usize = 64 << 10;
 pub const MOST_CHUNKS: u32 = 128;
 
 /// What a call's end means for the mirror.
-fn in_words(error: &CallError) -> ReplicaError {
+fn describe(error: &CallError) -> ReplicaError {
     if error.is_forbidden() {
         let permission = error.call.permission();
         return ReplicaError::trouble(format!(
@@ -32,12 +32,12 @@ fn in_words(error: &CallError) -> ReplicaError {
     }
     match &error.failure {
         // Whoever lost the cluster has no business in it, the mirror included.
-        Failure::Fenced(_) => ReplicaError::refused(error),
-        Failure::Answered { .. }
-        | Failure::NotSent(_)
-        | Failure::Lost(_)
-        | Failure::TimedOut(_)
-        | Failure::NoCredentials(_)
-        | Failure::Unreadable(_) => ReplicaError::trouble(error),
+        CallFailure::Fenced(_) => ReplicaError::refused(error),
+        CallFailure::Answered { .. }
+        | CallFailure::NotSent(_)
+        | CallFailure::Lost(_)
+        | CallFailure::TimedOut(_)
+        | CallFailure::NoCredentials(_)
+        | CallFailure::Unreadable(_) => ReplicaError::trouble(error),
     }
 }

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use windlass_engine::replica::{ReplicaCopy, ReplicaError};
 
-use super::in_words;
-use super::secret::{Secret, Shelf, journal_of, labels};
+use super::describe;
+use super::secret::{ReplicaSecret, ReplicaSecrets, journal_of, labels};
 use crate::api::Query;
 use crate::client::Cluster;
 use crate::lease::NAMESPACE;
 
 /// The mirrors of all journals that keep their records in this cluster.
 pub async fn read_cluster(cluster: &Cluster) -> Result<Vec<ReplicaCopy>, ReplicaError> {
-    let mut journals: BTreeMap<String, Vec<Secret>> = BTreeMap::new();
+    let mut journals: BTreeMap<String, Vec<ReplicaSecret>> = BTreeMap::new();
     for secret in secrets(cluster, None).await? {
         journals.entry(journal_of(&secret).to_owned()).or_default().push(secret);
     }
@@ -20,13 +20,13 @@ pub async fn read_cluster(cluster: &Cluster) -> Result<Vec<ReplicaCopy>, Replica
 }
 
 /// The Secrets of one mirror, or of all.
-pub(super) async fn secrets(cluster: &Cluster, journal: Option<&str>) -> Result<Vec<Secret>, ReplicaError> {
+pub(super) async fn secrets(cluster: &Cluster, journal: Option<&str>) -> Result<Vec<ReplicaSecret>, ReplicaError> {
     let query = Query { namespace: Some(NAMESPACE.to_owned()), labels: Some(labels(journal)), ..Query::default() };
-    cluster.list(&query).await.map_err(|error| in_words(&error))
+    cluster.list(&query).await.map_err(|error| describe(&error))
 }
 
-fn copy(journal: String, secrets: &[Secret]) -> Result<ReplicaCopy, ReplicaError> {
-    let shelf = Shelf::of(&journal, secrets)?;
+fn copy(journal: String, secrets: &[ReplicaSecret]) -> Result<ReplicaCopy, ReplicaError> {
+    let shelf = ReplicaSecrets::of(&journal, secrets)?;
     let records = shelf.records(&journal)?;
     let (required, let_go) = shelf.about.map(|about| (about.what.required, about.what.let_go)).unwrap_or_default();
     let mut copy = ReplicaCopy::of(journal, required, records.into_iter().map(Ok)).map_err(ReplicaError::refused)?;

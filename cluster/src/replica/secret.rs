@@ -33,18 +33,18 @@ const FORMAT: u32 = 1;
 /// A Secret, as far as a mirror needs it.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Secret {
+pub(super) struct ReplicaSecret {
     pub(super) metadata: ObjectMeta,
     #[serde(rename = "type")]
     kind: String,
     #[serde(deserialize_with = "crate::views::nullable")]
     data: BTreeMap<String, String>,
 }
-view!(Secret, Namespaced, "", "v1", "Secret", "secrets");
+view!(ReplicaSecret, Namespaced, "", "v1", "Secret", "secrets");
 
 /// What a mirror says of itself.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) struct About {
+pub(super) struct ReplicaDescriptor {
     pub(super) format: u32,
     /// Whether nothing was changed outside before the mirror had the intent.
     pub(super) required: bool,
@@ -54,13 +54,13 @@ pub(super) struct About {
     pub(super) let_go: BTreeSet<RunId>,
 }
 
-impl Default for About {
+impl Default for ReplicaDescriptor {
     fn default() -> Self {
         Self { format: FORMAT, required: false, chunks: BTreeMap::new(), let_go: BTreeSet::new() }
     }
 }
 
-impl About {
+impl ReplicaDescriptor {
     /// How many chunks there are of all runs.
     pub(super) fn total(&self) -> u32 {
         self.chunks.values().sum()
@@ -69,21 +69,21 @@ impl About {
 
 /// Something that a Secret holds, and the Secret as it was seen last.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Kept<T> {
+pub(super) struct StoredInSecret<T> {
     pub(super) what: T,
-    pub(super) place: Place,
+    pub(super) place: SecretLocation,
 }
 
 /// Where something is kept.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Place {
+pub(super) struct SecretLocation {
     pub(super) name: String,
     pub(super) uid: String,
     pub(super) version: String,
 }
 
-impl Place {
-    pub(super) fn of(secret: &Secret) -> Self {
+impl SecretLocation {
+    pub(super) fn of(secret: &ReplicaSecret) -> Self {
         let (name, uid, version) = (secret.name(), secret.uid_text(), secret.meta_version());
         Self { name: name.to_owned(), uid: uid.to_owned(), version: version.to_owned() }
     }
@@ -95,7 +95,7 @@ pub(super) fn labels(journal: Option<&str>) -> String {
 }
 
 /// The journal whose records a Secret holds.
-pub(super) fn journal_of(secret: &Secret) -> &str {
+pub(super) fn journal_of(secret: &ReplicaSecret) -> &str {
     secret.metadata.labels.as_ref().and_then(|labels| labels.get(JOURNAL)).map(String::as_str).unwrap_or_default()
 }
 
@@ -133,7 +133,7 @@ impl Content for Chunk {
     }
 }
 
-impl Content for About {
+impl Content for ReplicaDescriptor {
     fn parts(&self, journal: &str) -> Result<Value, ReplicaError> {
         let text = serde_json::to_vec(self).map_err(ReplicaError::trouble)?;
         let digest = about_digest(journal, &text);
@@ -157,27 +157,27 @@ pub(super) fn created(journal: &str, content: &impl Content) -> Result<Value, Re
 }
 
 /// A change that takes place only if nobody else made one.
-pub(super) fn changed(journal: &str, content: &impl Content, place: &Place) -> Result<Value, ReplicaError> {
+pub(super) fn changed(journal: &str, content: &impl Content, place: &SecretLocation) -> Result<Value, ReplicaError> {
     let mut parts = content.parts(journal)?;
     parts["metadata"]["resourceVersion"] = json!(place.version);
     Ok(parts)
 }
 
 /// The Secrets of one journal's mirror, understood.
-pub(super) struct Shelf {
+pub(super) struct ReplicaSecrets {
     /// What it says of itself; `None` if there is no mirror.
-    pub(super) about: Option<Kept<About>>,
+    pub(super) about: Option<StoredInSecret<ReplicaDescriptor>>,
     /// The chunks of each run, all of them.
-    pub(super) runs: BTreeMap<RunId, Vec<Kept<Chunk>>>,
+    pub(super) runs: BTreeMap<RunId, Vec<StoredInSecret<Chunk>>>,
     /// What a write left that did not come to its end.
-    pub(super) leftovers: Vec<Place>,
+    pub(super) leftovers: Vec<SecretLocation>,
 }
 
-impl Shelf {
+impl ReplicaSecrets {
     /// Sorts the Secrets of a journal; what is missing, or is not as it was written, is named.
-    pub(super) fn of(journal: &str, secrets: &[Secret]) -> Result<Self, ReplicaError> {
+    pub(super) fn of(journal: &str, secrets: &[ReplicaSecret]) -> Result<Self, ReplicaError> {
         let name = about_name(journal);
-        let mut by_name: BTreeMap<&str, &Secret> = secrets.iter().map(|secret| (secret.name(), secret)).collect();
+        let mut by_name: BTreeMap<&str, &ReplicaSecret> = secrets.iter().map(|secret| (secret.name(), secret)).collect();
         let Some(secret) = by_name.remove(name.as_str()) else {
             return match by_name.keys().next() {
                 None => Ok(Self { about: None, runs: BTreeMap::new(), leftovers: Vec::new() }),
@@ -187,7 +187,7 @@ impl Shelf {
         let about = about(journal, secret)?;
         let mut runs = BTreeMap::new();
         for (run, count) in &about.chunks {
-            let mut chunks: Vec<Kept<Chunk>> = Vec::new();
+            let mut chunks: Vec<StoredInSecret<Chunk>> = Vec::new();
             for number in 1..=*count {
                 let name = chunk_name(journal, *run, number);
                 let Some(secret) = by_name.remove(name.as_str()) else {
@@ -195,14 +195,14 @@ impl Shelf {
                 };
                 let before = chunks.last().map_or(ChunkDigest::default(), |last| last.what.digest());
                 let chunk = chunk(secret, *run, number, before)?;
-                chunks.push(Kept { what: chunk, place: Place::of(secret) });
+                chunks.push(StoredInSecret { what: chunk, place: SecretLocation::of(secret) });
             }
             runs.insert(*run, chunks);
         }
         // Whatever else bears the journal's label is a person's.
         let ours = format!("{name}-");
-        let leftovers = by_name.into_values().filter(|secret| secret.name().starts_with(&ours)).map(Place::of).collect();
-        Ok(Self { about: Some(Kept { what: about, place: Place::of(secret) }), runs, leftovers })
+        let leftovers = by_name.into_values().filter(|secret| secret.name().starts_with(&ours)).map(SecretLocation::of).collect();
+        Ok(Self { about: Some(StoredInSecret { what: about, place: SecretLocation::of(secret) }), runs, leftovers })
     }
 
     /// The events of all runs that are kept; of each run in order.
@@ -218,7 +218,7 @@ impl Shelf {
     }
 }
 
-fn about(journal: &str, secret: &Secret) -> Result<About, ReplicaError> {
+fn about(journal: &str, secret: &ReplicaSecret) -> Result<ReplicaDescriptor, ReplicaError> {
     let bad = |why: &str| ReplicaError::refused(format!("secret {} {why}", secret.name()));
     let text = decoded(secret, ABOUT_KEY)?;
     if secret.annotation(DIGEST) != Some(about_digest(journal, &text).as_str()) {
@@ -231,7 +231,7 @@ fn about(journal: &str, secret: &Secret) -> Result<About, ReplicaError> {
     serde_json::from_slice(&text).map_err(|error| bad(&format!("can't be parsed: {error}")))
 }
 
-fn chunk(secret: &Secret, run: RunId, number: u32, before: ChunkDigest) -> Result<Chunk, ReplicaError> {
+fn chunk(secret: &ReplicaSecret, run: RunId, number: u32, before: ChunkDigest) -> Result<Chunk, ReplicaError> {
     let chunk = Chunk { run, number, before, text: decoded(secret, KEY)? };
     if secret.annotation(DIGEST) == Some(hex(&chunk.digest()).as_str()) {
         return Ok(chunk);
@@ -242,7 +242,7 @@ fn chunk(secret: &Secret, run: RunId, number: u32, before: ChunkDigest) -> Resul
 /// What is said of a Secret whose digest is another.
 const EDITED: &str = "was edited or moved";
 
-fn decoded(secret: &Secret, key: &str) -> Result<Vec<u8>, ReplicaError> {
+fn decoded(secret: &ReplicaSecret, key: &str) -> Result<Vec<u8>, ReplicaError> {
     let text = secret.data.get(key).map(String::as_str).unwrap_or_default();
     STANDARD.decode(text).map_err(|_| ReplicaError::refused(format!("secret {} {EDITED}", secret.name())))
 }

@@ -11,8 +11,10 @@ use windlass_engine::replica::{Chunk, ReplicaContents, ReplicaError, ReplicaTarg
 use windlass_engine::{Record, RunId};
 
 use super::read::secrets;
-use super::secret::{About, Content, Kept, Place, Secret, Shelf, changed, created};
-use super::{CHUNK_BYTES, MOST_CHUNKS, in_words};
+use super::secret::{
+    Content, ReplicaDescriptor, ReplicaSecret, ReplicaSecrets, SecretLocation, StoredInSecret, changed, created,
+};
+use super::{CHUNK_BYTES, MOST_CHUNKS, describe};
 use crate::api::Patch;
 use crate::client::Cluster;
 use crate::error::CallError;
@@ -22,52 +24,54 @@ use crate::lease::NAMESPACE;
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// So many ended runs are remembered; the oldest are forgotten first, and only other journals could miss them.
-const MOST_LET_GO: usize = 2_000;
+const MAX_RELEASED: usize = 2_000;
 
 /// The mirror of one journal in the cluster that it works on.
-pub struct ClusterMirror {
+pub struct ClusterReplica {
     cluster: Arc<Cluster>,
     journal: String,
     /// Whether the worker waits for each write.
     required: bool,
     written: Option<Instant>,
-    open: Option<Open>,
+    open: Option<CachedSecrets>,
 }
 
 /// The Secrets as they were seen last.
-struct Open {
-    about: Kept<About>,
-    last: BTreeMap<RunId, Kept<Chunk>>,
-    places: BTreeMap<RunId, Vec<Place>>,
-    leftovers: Vec<Place>,
+struct CachedSecrets {
+    about: StoredInSecret<ReplicaDescriptor>,
+    last: BTreeMap<RunId, StoredInSecret<Chunk>>,
+    places: BTreeMap<RunId, Vec<SecretLocation>>,
+    leftovers: Vec<SecretLocation>,
 }
 
-impl ClusterMirror {
+impl ClusterReplica {
     /// The mirror of a journal; the cluster's lease has to be held before anything is written.
     pub fn new(cluster: &Arc<Cluster>, journal: &str) -> Self {
         Self { cluster: cluster.clone(), journal: journal.to_owned(), required: false, written: None, open: None }
     }
 
     async fn read(&mut self, required: bool) -> Result<ReplicaContents, ReplicaError> {
-        let found = Shelf::of(&self.journal, &secrets(&self.cluster, Some(&self.journal)).await?)?;
+        let found = ReplicaSecrets::of(&self.journal, &secrets(&self.cluster, Some(&self.journal)).await?)?;
         let mut held = ReplicaContents::default();
         for record in found.records(&self.journal)? {
             held.absorb(&record).map_err(ReplicaError::refused)?;
         }
         let about = match found.about {
-            Some(Kept { what, place }) if what.required && !required => self.write(About { required, ..what }, &place).await?,
+            Some(StoredInSecret { what, place }) if what.required && !required => {
+                self.write(ReplicaDescriptor { required, ..what }, &place).await?
+            }
             Some(about) => about,
-            None => self.create(About::default()).await?,
+            None => self.create(ReplicaDescriptor::default()).await?,
         };
         held.let_go.clone_from(&about.what.let_go);
-        let places = |chunks: &Vec<Kept<Chunk>>| chunks.iter().map(|chunk| chunk.place.clone()).collect();
+        let places = |chunks: &Vec<StoredInSecret<Chunk>>| chunks.iter().map(|chunk| chunk.place.clone()).collect();
         let places = found.runs.iter().map(|(run, chunks)| (*run, places(chunks))).collect();
         let last = found.runs.into_iter().filter_map(|(run, mut chunks)| chunks.pop().map(|last| (run, last))).collect();
-        self.open = Some(Open { about, last, places, leftovers: found.leftovers });
+        self.open = Some(CachedSecrets { about, last, places, leftovers: found.leftovers });
         Ok(held)
     }
 
-    async fn store(&self, open: &mut Open, records: Vec<Record>) -> Result<(), ReplicaError> {
+    async fn store(&self, open: &mut CachedSecrets, records: Vec<Record>) -> Result<(), ReplicaError> {
         self.clear(open).await?;
         let mut by_run: BTreeMap<RunId, Vec<Record>> = BTreeMap::new();
         for record in records.into_iter().filter(|record| !open.about.what.let_go.contains(&record.run)) {
@@ -85,7 +89,13 @@ impl ClusterMirror {
     }
 
     /// Writes the events of one run: first what fits in its last chunk, then new ones, which do not count yet.
-    async fn add(&self, open: &mut Open, about: &mut About, run: RunId, records: &[Record]) -> Result<(), ReplicaError> {
+    async fn add(
+        &self,
+        open: &mut CachedSecrets,
+        about: &mut ReplicaDescriptor,
+        run: RunId,
+        records: &[Record],
+    ) -> Result<(), ReplicaError> {
         let growth = grow(run, open.last.get(&run).map(|last| &last.what), records, CHUNK_BYTES)?;
         let count = u32::try_from(growth.new.len()).unwrap_or(u32::MAX);
         if about.total().saturating_add(count) > MOST_CHUNKS {
@@ -108,7 +118,7 @@ impl ClusterMirror {
     }
 
     /// Says what there is now, and removes what does not count any more.
-    async fn publish(&self, open: &mut Open, about: About) -> Result<(), ReplicaError> {
+    async fn publish(&self, open: &mut CachedSecrets, about: ReplicaDescriptor) -> Result<(), ReplicaError> {
         if about == open.about.what {
             return Ok(());
         }
@@ -121,37 +131,37 @@ impl ClusterMirror {
         self.clear(open).await
     }
 
-    async fn clear(&self, open: &mut Open) -> Result<(), ReplicaError> {
+    async fn clear(&self, open: &mut CachedSecrets) -> Result<(), ReplicaError> {
         while let Some(place) = open.leftovers.last() {
-            match self.cluster.delete::<Secret>(Some(NAMESPACE), &place.name, &place.uid).await {
-                Err(error) if !error.is_not_found() => return Err(in_words(&error)),
+            match self.cluster.delete::<ReplicaSecret>(Some(NAMESPACE), &place.name, &place.uid).await {
+                Err(error) if !error.is_not_found() => return Err(describe(&error)),
                 Ok(()) | Err(_) => drop(open.leftovers.pop()),
             }
         }
         Ok(())
     }
 
-    async fn write<T: Content>(&self, what: T, place: &Place) -> Result<Kept<T>, ReplicaError> {
+    async fn write<T: Content>(&self, what: T, place: &SecretLocation) -> Result<StoredInSecret<T>, ReplicaError> {
         let patch = Patch::Merge(changed(&self.journal, &what, place)?);
-        let secret = self.cluster.patch::<Secret>(Some(NAMESPACE), &place.name, &patch).await;
+        let secret = self.cluster.patch::<ReplicaSecret>(Some(NAMESPACE), &place.name, &patch).await;
         kept(what, secret)
     }
 
-    async fn create<T: Content>(&self, what: T) -> Result<Kept<T>, ReplicaError> {
+    async fn create<T: Content>(&self, what: T) -> Result<StoredInSecret<T>, ReplicaError> {
         let object = created(&self.journal, &what)?;
-        kept(what, self.cluster.create::<Secret>(Some(NAMESPACE), &object).await)
+        kept(what, self.cluster.create::<ReplicaSecret>(Some(NAMESPACE), &object).await)
     }
 
     /// Lets records gather, unless the worker waits for them.
     async fn pace(&mut self) {
         if let (false, Some(written)) = (self.required, self.written) {
-            tokio::time::sleep_until(written + self.cluster.at_pace(PAUSE)).await;
+            tokio::time::sleep_until(written + self.cluster.scaled(PAUSE)).await;
         }
         self.written = Some(Instant::now());
     }
 }
 
-impl ReplicaTarget for ClusterMirror {
+impl ReplicaTarget for ClusterReplica {
     fn name(&self) -> String {
         "cluster".to_owned()
     }
@@ -177,7 +187,7 @@ impl ReplicaTarget for ClusterMirror {
         let open = self.open.take();
         async move {
             let mut open = open.ok_or_else(closed)?;
-            let about = About { required: true, ..open.about.what.clone() };
+            let about = ReplicaDescriptor { required: true, ..open.about.what.clone() };
             self.publish(&mut open, about).await?;
             self.open = Some(open);
             Ok(())
@@ -203,17 +213,17 @@ fn closed() -> ReplicaError {
     ReplicaError::trouble("it is not open")
 }
 
-fn kept<T>(what: T, secret: Result<Secret, CallError>) -> Result<Kept<T>, ReplicaError> {
-    let secret = secret.map_err(|error| in_words(&error))?;
-    Ok(Kept { what, place: Place::of(&secret) })
+fn kept<T>(what: T, secret: Result<ReplicaSecret, CallError>) -> Result<StoredInSecret<T>, ReplicaError> {
+    let secret = secret.map_err(|error| describe(&error))?;
+    Ok(StoredInSecret { what, place: SecretLocation::of(&secret) })
 }
 
 /// The same without runs that have ended.
-fn without(about: &About, ended: &BTreeSet<RunId>) -> About {
+fn without(about: &ReplicaDescriptor, ended: &BTreeSet<RunId>) -> ReplicaDescriptor {
     let mut about = about.clone();
     about.chunks.retain(|run, _| !ended.contains(run));
     about.let_go.extend(ended);
-    while about.let_go.len() > MOST_LET_GO {
+    while about.let_go.len() > MAX_RELEASED {
         // Ids of runs sort by the time they were created.
         about.let_go.pop_first();
     }

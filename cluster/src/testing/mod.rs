@@ -41,11 +41,11 @@ pub enum Fault {
 }
 
 /// The body of an answer: a text, or a stream of watch events.
-type Answer = UnsyncBoxBody<Bytes, Infallible>;
+type ResponseBody = UnsyncBoxBody<Bytes, Infallible>;
 
 /// The server: objects by collection path and name.
 #[derive(Clone, Default)]
-pub struct Server {
+pub struct FakeApiServer {
     state: Arc<Mutex<State>>,
 }
 
@@ -61,7 +61,7 @@ struct State {
     page: Option<usize>,
 }
 
-impl Server {
+impl FakeApiServer {
     /// A server with the healthy cluster of the fixtures on it.
     pub fn healthy() -> Self {
         let (server, cluster) = (Self::default(), healthy());
@@ -90,7 +90,7 @@ impl Server {
         self.state().store(path, name, object);
     }
 
-    /// As [`Server::edit`], but nobody who watches is told.
+    /// As [`FakeApiServer::edit`], but nobody who watches is told.
     pub fn edit_unseen(&self, path: &str, name: &str, edit: impl FnOnce(&mut Value)) {
         let watchers = std::mem::take(&mut self.state().watchers);
         self.edit(path, name, edit);
@@ -98,7 +98,7 @@ impl Server {
     }
 
     /// The watches that there are now bring nothing any more, and do not end.
-    pub fn deafen(&self) {
+    pub fn stall_watches(&self) {
         let mut state = self.state();
         let deaf = std::mem::take(&mut state.watchers);
         state.deaf.extend(deaf);
@@ -150,18 +150,18 @@ impl Server {
         Arc::new(Cluster::from_client(self.client(), settings).await.unwrap())
     }
 
-    /// As [`Server::cluster`], with hosts that this program reaches in the place of `ssh`.
+    /// As [`FakeApiServer::cluster`], with hosts that this program reaches in the place of `ssh`.
     pub async fn cluster_by_ssh(&self, program: PathBuf) -> Arc<Cluster> {
         self.cluster_with(ExternalTransport::with_ssh(program)).await
     }
 
-    /// As [`Server::cluster`], with these hosts.
+    /// As [`FakeApiServer::cluster`], with these hosts.
     pub async fn cluster_with(&self, external: ExternalTransport) -> Arc<Cluster> {
         let settings = Settings { external, ..Settings::simulated(clock()) };
         Arc::new(Cluster::from_client(self.client(), settings).await.unwrap())
     }
 
-    async fn answer(&self, request: Request<Body>) -> Result<Response<Answer>, std::io::Error> {
+    async fn answer(&self, request: Request<Body>) -> Result<Response<ResponseBody>, std::io::Error> {
         let (parts, body) = request.into_parts();
         let body = body.collect().await.unwrap().to_bytes();
         let fault = self.fault(&parts.method);
@@ -193,7 +193,7 @@ impl State {
         self.watchers.retain(|(watched, to)| watched != path || to.unbounded_send(Bytes::from(line.clone())).is_ok());
     }
 
-    fn serve(&mut self, parts: &http::request::Parts, body: &[u8]) -> Response<Answer> {
+    fn serve(&mut self, parts: &http::request::Parts, body: &[u8]) -> Response<ResponseBody> {
         let path = parts.uri.path().to_owned();
         let query: BTreeMap<String, String> = parts
             .uri
@@ -234,7 +234,7 @@ impl State {
         }
     }
 
-    fn list(&self, path: &str, query: &BTreeMap<String, String>) -> Response<Answer> {
+    fn list(&self, path: &str, query: &BTreeMap<String, String>) -> Response<ResponseBody> {
         let begin: usize = query.get("continue").map_or(0, |token| token.parse().unwrap());
         let all: Vec<&Value> = self.objects[path].values().collect();
         let end = self.page.map_or(all.len(), |page| (begin + page).min(all.len()));
@@ -243,14 +243,14 @@ impl State {
         success(&json!({"kind": "List", "apiVersion": "v1", "metadata": metadata, "items": &all[begin..end]}))
     }
 
-    fn watch(&mut self, path: &str) -> Response<Answer> {
+    fn watch(&mut self, path: &str) -> Response<ResponseBody> {
         let (to, from) = unbounded::<Bytes>();
         self.watchers.push((path.to_owned(), to));
         let frames = from.map(|line| Ok::<_, Infallible>(http_body::Frame::data(line)));
         Response::new(StreamBody::new(frames).boxed_unsync())
     }
 
-    fn delete(&mut self, collection: &str, name: &str, options: &Value) -> Response<Answer> {
+    fn delete(&mut self, collection: &str, name: &str, options: &Value) -> Response<ResponseBody> {
         let Some(object) = self.objects.get_mut(collection).and_then(|objects| objects.remove(name)) else {
             return failure(404, "not found", None);
         };
@@ -261,7 +261,7 @@ impl State {
         failure(409, "the UID in the precondition does not match", None)
     }
 
-    fn patch(&mut self, collection: &str, name: &str, content_type: &str, patch: &Value) -> Response<Answer> {
+    fn patch(&mut self, collection: &str, name: &str, content_type: &str, patch: &Value) -> Response<ResponseBody> {
         let Some(before) = self.objects.get(collection).and_then(|objects| objects.get(name)).cloned() else {
             return failure(404, "not found", None);
         };
@@ -287,11 +287,11 @@ impl State {
     }
 }
 
-fn success(object: &Value) -> Response<Answer> {
+fn success(object: &Value) -> Response<ResponseBody> {
     Response::new(Full::new(Bytes::from(object.to_string())).boxed_unsync())
 }
 
-fn failure(code: u16, message: &str, retry_after: Option<u32>) -> Response<Answer> {
+fn failure(code: u16, message: &str, retry_after: Option<u32>) -> Response<ResponseBody> {
     let status =
         json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "message": message, "reason": "Test", "code": code});
     let mut response = Response::new(Full::new(Bytes::from(status.to_string())).boxed_unsync());
@@ -307,11 +307,11 @@ pub fn clock() -> Arc<dyn Clock> {
 }
 
 /// What an attempt said of its progress, each text once in a row.
-pub type Said = Arc<Mutex<Vec<String>>>;
+pub type ProgressLog = Arc<Mutex<Vec<String>>>;
 
 /// A first attempt of run 1 on a cluster, and what it says.
-pub fn attempt(cluster: &Arc<Cluster>) -> (ActivityContext<Cluster>, Said) {
-    let said = Said::default();
+pub fn attempt(cluster: &Arc<Cluster>) -> (ActivityContext<Cluster>, ProgressLog) {
+    let said = ProgressLog::default();
     let listener = said.clone();
     let note = move |text: String| {
         let mut said = listener.lock().unwrap();
@@ -320,7 +320,7 @@ pub fn attempt(cluster: &Arc<Cluster>) -> (ActivityContext<Cluster>, Said) {
         }
     };
     let attempt = Attempt { run: run(), command: CommandId(0), number: 1 };
-    (ActivityContext::new(cluster.clone(), attempt, cluster.link.clock.clone(), Arc::new(note)), said)
+    (ActivityContext::new(cluster.clone(), attempt, cluster.transport.clock.clone(), Arc::new(note)), said)
 }
 
 pub fn run() -> RunId {

@@ -5,13 +5,13 @@ use windlass_engine::FailureKind::{self, Permanent, Transient, Unknown};
 
 use super::*;
 use crate::api::{Patch, Query};
-use crate::testing::{Fault, POOLS, Server};
+use crate::testing::{FakeApiServer, Fault, POOLS};
 use crate::views::{MachineConfigPool, Node};
 
 #[tokio::test(start_paused = true)]
 async fn what_a_failed_write_means_depends_on_whether_it_was_refused_or_lost() {
     let check = async |fault: Fault, kind: FailureKind, retry_after: Option<u64>, took_effect: bool| {
-        let server = Server::healthy();
+        let server = FakeApiServer::healthy();
         let cluster = server.cluster().await;
         server.fail_next(&Method::PATCH, fault);
         let patch = Patch::Merge(json!({"spec": {"paused": true}}));
@@ -31,7 +31,7 @@ async fn what_a_failed_write_means_depends_on_whether_it_was_refused_or_lost() {
 
 #[tokio::test(start_paused = true)]
 async fn a_silent_server_is_given_up_after_the_limit() {
-    let server = Server::healthy();
+    let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     server.fail_next(&Method::GET, Fault::Silence);
     let began = tokio::time::Instant::now();
@@ -42,7 +42,7 @@ async fn a_silent_server_is_given_up_after_the_limit() {
 
 #[tokio::test(start_paused = true)]
 async fn no_call_is_repeated_behind_our_back() {
-    let server = Server::healthy();
+    let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     let before = server.requests().len();
     server.fail_next(&Method::GET, Fault::Busy(1));
@@ -54,7 +54,7 @@ async fn no_call_is_repeated_behind_our_back() {
 
 #[tokio::test(start_paused = true)]
 async fn lists_come_in_pages() {
-    let server = Server::healthy();
+    let server = FakeApiServer::healthy();
     server.page(2);
     let cluster = server.cluster().await;
     let nodes: Vec<Node> = cluster.list(&Query::default()).await.unwrap();
@@ -64,7 +64,7 @@ async fn lists_come_in_pages() {
 
 #[tokio::test(start_paused = true)]
 async fn the_clusters_id_binds_a_run() {
-    let cluster = Server::healthy().cluster().await;
+    let cluster = FakeApiServer::healthy().cluster().await;
     assert!(cluster.check_identity("5a2c0f6e-0000-4000-8000-000000000001").is_ok());
     assert_eq!(
         cluster.check_identity("another").unwrap_err().to_string(),
@@ -76,7 +76,7 @@ async fn the_clusters_id_binds_a_run() {
 #[test]
 fn a_refused_connection_has_sent_nothing() {
     let refused = std::io::Error::from(std::io::ErrorKind::ConnectionRefused);
-    assert!(matches!(sending_failed(&kube::Error::Service(refused.into())), Failure::NotSent(_)));
+    assert!(matches!(sending_failed(&kube::Error::Service(refused.into())), CallFailure::NotSent(_)));
     let reset = std::io::Error::from(std::io::ErrorKind::ConnectionReset);
-    assert!(matches!(sending_failed(&kube::Error::Service(reset.into())), Failure::Lost(_)));
+    assert!(matches!(sending_failed(&kube::Error::Service(reset.into())), CallFailure::Lost(_)));
 }

@@ -57,7 +57,7 @@ impl Budget {
 
     /// Whether no pod can ever be evicted under it: its numbers leave none, everything is healthy and still none may go, or
     /// its pods can't be counted.
-    pub fn blocks_for_ever(&self) -> bool {
+    pub fn blocks_indefinitely(&self) -> bool {
         let status = &self.status;
         self.leaves_none()
             || self.sync_failure().is_some()

@@ -73,7 +73,7 @@ pub use pool::{CertificateExpiry, ConfigurationName, ConfigurationSource, Machin
 pub use proxy::{Proxy, ProxyStatus};
 pub use raw::{RawClusterNetwork, RawNetworkOperator, RawNodeNetworkPolicy};
 pub use request_count::{ApiRequestCount, ApiRequestCountStatus, HourlyRequests, NodeRequests, UserRequests};
-pub use resource::{ListPage, Served};
+pub use resource::{ApiResource, ListPage};
 pub use scheduling::{
     Affinity, ClaimReference, Container, EnvironmentVariable, NodeAffinity, NodeSelector, NodeSelectorTerm, Quantity, Resources,
     Toleration, Volume,
@@ -93,7 +93,7 @@ use serde::{Deserialize, Deserializer};
 pub trait View:
     kube::Resource<DynamicType = ()> + serde::de::DeserializeOwned + Clone + std::fmt::Debug + Send + Sync + 'static
 {
-    const RESOURCE: Served<'static>;
+    const RESOURCE: ApiResource<'static>;
 
     /// Not generic, so each view's parser is compiled once, in this crate. It takes `&str` to share
     /// that parser with kube's watches.
@@ -175,7 +175,7 @@ macro_rules! view {
         }
 
         impl crate::views::View for $view {
-            const RESOURCE: crate::views::Served<'static> = crate::views::Served {
+            const RESOURCE: crate::views::ApiResource<'static> = crate::views::ApiResource {
                 api_version: if $group.is_empty() { $version } else { concat!($group, "/", $version) },
                 plural: $plural,
             };

@@ -108,7 +108,7 @@ impl Node {
     pub fn settle(&mut self) {
         self.at_rest = None;
         let ready = self.says("Ready") == Status::True && self.metadata.deletion_timestamp.is_none();
-        let free = !self.spec.unschedulable && !self.has_open_drain_wish() && !self.is_windows();
+        let free = !self.spec.unschedulable && !self.has_pending_drain_request() && !self.is_windows();
         let config = self.desired_config();
         let done = self.config_state() == "Done" && self.current_config() == config;
         self.at_rest = (ready && free && done).then(|| config.to_owned());
@@ -165,7 +165,7 @@ impl Node {
     }
 
     /// Whether the operator still has to drain the node or to let it go.
-    pub fn has_open_drain_wish(&self) -> bool {
+    pub fn has_pending_drain_request(&self) -> bool {
         self.mco("desiredDrain") != self.mco("lastAppliedDrain")
     }
 

@@ -2,18 +2,18 @@
 
 use serde::Deserialize;
 
-use crate::error::Call;
+use crate::error::ApiCall;
 
 /// A kind of object, and where it is served.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Served<'a> {
+pub struct ApiResource<'a> {
     /// Group and version, as in `apiVersion`.
     pub api_version: &'a str,
     /// Its name in paths.
     pub plural: &'a str,
 }
 
-impl Served<'_> {
+impl ApiResource<'_> {
     /// The URL path of the collection.
     pub fn path(&self, namespace: Option<&str>) -> String {
         let root = if self.api_version.contains('/') { "apis" } else { "api" };
@@ -23,9 +23,9 @@ impl Served<'_> {
         }
     }
 
-    pub(crate) fn call(&self, verb: &'static str, namespace: Option<&str>, name: Option<&str>) -> Call {
+    pub(crate) fn call(&self, verb: &'static str, namespace: Option<&str>, name: Option<&str>) -> ApiCall {
         let group = self.api_version.split_once('/').map_or("", |(group, _)| group);
-        Call {
+        ApiCall {
             verb,
             group: group.to_owned(),
             resource: self.plural.to_owned(),

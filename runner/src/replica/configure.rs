@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use windlass_cluster::Cluster;
-use windlass_cluster::replica::ClusterMirror;
+use windlass_cluster::replica::ClusterReplica;
 use windlass_engine::Clock;
 use windlass_engine::replica::{Directory, ReplicaTarget};
 
@@ -29,7 +29,7 @@ impl ReplicaSetup<'_> {
     /// The mirror of that name.
     pub(super) fn open(&self, target: &str) -> Box<dyn ReplicaTarget> {
         if target == IN_CLUSTER {
-            return Box::new(ClusterMirror::new(self.cluster, self.id));
+            return Box::new(ClusterReplica::new(self.cluster, self.id));
         }
         Box::new(Directory::new(Path::new(target), self.id, self.clock.clone()))
     }

@@ -16,7 +16,7 @@ use tokio_tungstenite::tungstenite::protocol::Role;
 use super::body::SimBody;
 use super::query::QueryParams;
 use super::reply::Reply;
-use super::request::{RequestTarget, header_text};
+use super::request::{RequestedResource, header_text};
 use crate::containers::{Containers, Output};
 use crate::store::resources::{NODES, PODS};
 use crate::store::{ApiError, Store};
@@ -53,7 +53,7 @@ pub(super) fn words(parts: &Parts) -> Vec<String> {
 
 impl ExecSession {
     /// Reads what is asked for; refuses what a kubelet would.
-    pub(super) fn parse(parts: &Parts, target: &RequestTarget, store: &Store) -> Result<Self, ApiError> {
+    pub(super) fn parse(parts: &Parts, target: &RequestedResource, store: &Store) -> Result<Self, ApiError> {
         let name = target.name()?;
         let pod = store.get(&PODS, target.ns(), name).ok_or_else(|| ApiError::not_found(&PODS, name))?;
         let query = QueryParams::parse(parts.uri.query());

@@ -3,7 +3,7 @@
 use http::header;
 use http::request::Parts;
 
-use super::request::{RequestTarget, Verb, header_text};
+use super::request::{RequestedResource, Verb, header_text};
 use crate::faults::Subject;
 
 /// `GET …/ADDRESS/PORT` says whether a port answers, `POST …/ADDRESS/commands` runs a command as root.
@@ -17,7 +17,7 @@ pub(super) fn is_host(path: &str) -> bool {
 /// A request that arrived.
 pub(super) struct IncomingRequest {
     pub(super) path: String,
-    pub(super) target: Option<RequestTarget>,
+    pub(super) target: Option<RequestedResource>,
     pub(super) label: String,
     pub(super) verb: Verb,
     pub(super) paged: bool,
@@ -27,12 +27,12 @@ pub(super) struct IncomingRequest {
 impl IncomingRequest {
     pub(super) fn of(parts: &Parts) -> Self {
         let path = parts.uri.path().to_owned();
-        let target = RequestTarget::parse(&path);
+        let target = RequestedResource::parse(&path);
         let query = super::query::QueryParams::parse(parts.uri.query());
         let known = target.as_ref().and_then(|t| super::request::verb(&parts.method, t, &query).ok());
         // Whatever the method, a command is something that is made.
         let known = if target.as_ref().is_some_and(is_exec) { Some(Verb::Create) } else { known };
-        let label = target.as_ref().map(RequestTarget::label).unwrap_or_default();
+        let label = target.as_ref().map(RequestedResource::label).unwrap_or_default();
         let paged = query.get("limit").is_some() || query.get("continue").is_some();
         let agent = header_text(&parts.headers, header::USER_AGENT);
         Self { path, label, verb: known.unwrap_or(Verb::Get), target, paged, agent }
@@ -54,6 +54,6 @@ impl IncomingRequest {
     }
 }
 
-fn is_exec(target: &RequestTarget) -> bool {
+fn is_exec(target: &RequestedResource) -> bool {
     target.subresource.as_deref() == Some("exec")
 }

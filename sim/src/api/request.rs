@@ -17,7 +17,7 @@ use crate::store::{ApiError, ResourceType, resources};
 #[derive(Debug)]
 pub(super) struct ApiRequest {
     pub(super) verb: Verb,
-    pub(super) target: RequestTarget,
+    pub(super) target: RequestedResource,
     pub(super) query: QueryParams,
     pub(super) accept: Accept,
     pub(super) content_type: String,
@@ -71,14 +71,14 @@ impl fmt::Display for Verb {
 
 /// What a path names: a collection, an object or a part of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct RequestTarget {
+pub(super) struct RequestedResource {
     pub(super) resource: &'static ResourceType,
     pub(super) namespace: Option<String>,
     pub(super) name: Option<String>,
     pub(super) subresource: Option<String>,
 }
 
-impl RequestTarget {
+impl RequestedResource {
     /// `plural[.group][/subresource]`, as fault scripts and counters name it.
     pub(super) fn label(&self) -> String {
         match &self.subresource {
@@ -153,7 +153,7 @@ pub(super) fn subresources(r: &ResourceType) -> Vec<&'static str> {
 }
 
 impl ApiRequest {
-    pub(super) fn parse(parts: &Parts, target: RequestTarget, body: Bytes) -> Result<Self, ApiError> {
+    pub(super) fn parse(parts: &Parts, target: RequestedResource, body: Bytes) -> Result<Self, ApiError> {
         let query = QueryParams::parse(parts.uri.query());
         let verb = verb(&parts.method, &target, &query)?;
         let text = |name| header_text(&parts.headers, name);
@@ -179,7 +179,7 @@ impl ApiRequest {
     }
 }
 
-pub(super) fn verb(method: &Method, target: &RequestTarget, query: &QueryParams) -> Result<Verb, ApiError> {
+pub(super) fn verb(method: &Method, target: &RequestedResource, query: &QueryParams) -> Result<Verb, ApiError> {
     let named = target.name.is_some();
     match (method.as_str(), named) {
         ("GET" | "HEAD", _) if query.is_true("watch") && target.subresource.is_none() => Ok(Verb::Watch),
@@ -222,7 +222,7 @@ mod tests {
     type Named<'a> = (&'a str, Option<&'a str>, Option<&'a str>, Option<&'a str>);
 
     fn check(path: &str, expect: Option<Named<'_>>) {
-        let target = RequestTarget::parse(path);
+        let target = RequestedResource::parse(path);
         let got = target.as_ref().map(|t| (t.resource.kind, t.ns(), t.name.as_deref(), t.subresource.as_deref()));
         assert_eq!(got, expect, "{path}");
     }

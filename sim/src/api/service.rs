@@ -49,11 +49,11 @@ pub enum ConnectionLost {
 /// The simulated API server; clones are the same server.
 #[derive(Clone, Debug)]
 pub struct ApiService {
-    inner: Arc<ApiState>,
+    inner: Arc<ApiServerState>,
 }
 
 #[derive(Debug)]
-struct ApiState {
+struct ApiServerState {
     store: Store,
     audit: Audit,
     faults: FaultInjector,
@@ -101,7 +101,7 @@ impl ApiService {
     /// A server of this store, with faults; `seed` decides those that come with a probability.
     pub fn with_faults(store: Store, script: FaultScript, seed: u64) -> Self {
         let faults = FaultInjector::new(store.clock().clone(), script, seed);
-        let inner = ApiState {
+        let inner = ApiServerState {
             store,
             audit: Audit::default(),
             faults,

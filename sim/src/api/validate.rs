@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::Value;
 
 use super::field_type::FieldType;
-use super::request::RequestTarget;
+use super::request::RequestedResource;
 use super::schema;
 use crate::store::{ApiError, ResourceType, StatusCause, resources};
 
@@ -37,7 +37,7 @@ pub(super) fn namespace_agrees(object: &Value, ns: &str) -> Result<(), ApiError>
 }
 
 /// A write can't move an object to another name, namespace or kind.
-pub(super) fn same_place(r: &ResourceType, target: &RequestTarget, new: &mut Value) -> Result<(), ApiError> {
+pub(super) fn same_place(r: &ResourceType, target: &RequestedResource, new: &mut Value) -> Result<(), ApiError> {
     if let Some(ns) = target.ns() {
         namespace_agrees(new, ns)?;
     }

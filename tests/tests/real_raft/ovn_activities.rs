@@ -13,7 +13,7 @@ use serde_json::json;
 use windlass_activities::ovn::check::{CentralReport, CheckCentral};
 use windlass_activities::ovn::kick::{KickServer, ServerKicked};
 use windlass_activities::ovn::members::AwaitMembers;
-use windlass_activities::ovn::{Central, Database, OvnNamespace, Placement, Raft, Server};
+use windlass_activities::ovn::{Central, Database, MemberPlacement, OvnNamespace, Raft, RaftMember};
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, OutcomeCheck, RunId, Timestamp,
@@ -88,7 +88,7 @@ impl Harness {
                 Ok(central) if holds(&central) => return Ok(central),
                 Ok(central) => {
                     let troubles = |raft: &Raft| raft.troubles.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
-                    let each = central.databases.iter().map(|raft| format!("{} ({})", raft.in_words(), troubles(raft)));
+                    let each = central.databases.iter().map(|raft| format!("{} ({})", raft.describe(), troubles(raft)));
                     last = each.collect::<Vec<_>>().join("; ");
                 }
                 Err(error) => last = error.to_string(),
@@ -116,7 +116,7 @@ impl Harness {
             short: server.short.clone(),
             voters: report.central.node_ips,
             namespace: OvnNamespace::default(),
-            placement: Placement::default(),
+            placement: MemberPlacement::default(),
         })
     }
 
@@ -254,7 +254,7 @@ async fn a_removal_whose_leader_ends_is_told_by_what_is_so(harness: &Harness) ->
     for other in &others {
         kube_ovn.cut(&node(*other), false);
     }
-    let settled = |raft: &Raft| raft.leader.is_some() && raft.voters().all(Server::is_live);
+    let settled = |raft: &Raft| raft.leader.is_some() && raft.voters().all(RaftMember::is_live);
     let central = harness.until("a leader and its members", |central| settled(&central.databases[0])).await?;
     let lists_it = central.databases[0].voters().any(|server| server.id == kick.id);
     match kick.check_outcome(harness.cx()).await? {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use serde_json::{Value, json};
-use windlass_cluster::exec::{Exec, Purpose};
+use windlass_cluster::exec::{CommandEffect, Exec};
 use windlass_cluster::{Cluster, Settings};
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::shape::CniPlugin;
@@ -67,9 +67,9 @@ async fn shut_down(simulated: &TestCluster, node: &str) {
         pod: &pod,
         container: DAEMON,
         words: &words,
-        purpose: Purpose::Act,
+        effect: CommandEffect::Write,
         limit,
-        most_bytes: 1 << 16,
+        max_bytes: 1 << 16,
     };
     // As the vendor's script: a connection that breaks is tried again.
     let mut reported = false;

@@ -10,9 +10,9 @@ use anyhow::{Context as _, Result};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
-use windlass_cluster::command::Ended;
-use windlass_cluster::exec::{Exec, Purpose};
-use windlass_cluster::{Cluster, Connection, Failure, Settings};
+use windlass_cluster::command::CommandOutput;
+use windlass_cluster::exec::{CommandEffect, Exec};
+use windlass_cluster::{CallFailure, Cluster, Connection, Settings};
 use windlass_sim::containers::{Containers, Output};
 use windlass_sim::store::resources::PODS;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
@@ -52,7 +52,7 @@ const HELLO: [&str; 2] = ["hello", "a b;c&d=é"];
 
 fn exec<'a>(words: &'a [&'a str]) -> Exec<'a> {
     let (namespace, pod, container) = ("default", "one", "main");
-    Exec { namespace, pod, container, words, purpose: Purpose::Act, limit: Duration::from_secs(5), most_bytes: 1 << 20 }
+    Exec { namespace, pod, container, words, effect: CommandEffect::Write, limit: Duration::from_secs(5), max_bytes: 1 << 20 }
 }
 
 fn start() -> Result<(Sim, Arc<Shell>)> {
@@ -67,7 +67,7 @@ fn start() -> Result<(Sim, Arc<Shell>)> {
 }
 
 async fn assert_exec_works(cluster: &Cluster) -> Result<()> {
-    let done = |stdout: &str, stderr: &str, code| Ended { stdout: stdout.into(), stderr: stderr.into(), code };
+    let done = |stdout: &str, stderr: &str, code| CommandOutput { stdout: stdout.into(), stderr: stderr.into(), code };
     assert_eq!(cluster.exec(&exec(&HELLO)).await?, done("\"one\"/main a b;c&d=é\n", "", 0));
     assert_eq!(cluster.exec(&exec(&["fail"])).await?, done("some\n", "no such server\n", 7));
     assert_eq!(cluster.exec(&exec(&["big"])).await?.stdout.len(), 200_000);
@@ -102,9 +102,9 @@ async fn what_is_not_run_or_not_heard_is_told_apart() -> Result<()> {
     );
     assert!(failed(Exec { pod: "two", ..exec(&HELLO) }).await.is_not_found());
     let late = failed(Exec { limit: Duration::from_millis(200), ..exec(&["hang"]) }).await;
-    assert!(matches!(late.failure, Failure::TimedOut(_)), "{late}");
-    let long = failed(Exec { most_bytes: 1000, ..exec(&["big"]) }).await;
-    assert!(matches!(long.failure, Failure::Unreadable(_)), "{long}");
+    assert!(matches!(late.failure, CallFailure::TimedOut(_)), "{late}");
+    let long = failed(Exec { max_bytes: 1000, ..exec(&["big"]) }).await;
+    assert!(matches!(long.failure, CallFailure::Unreadable(_)), "{long}");
 
     let fault = |effect: Value| -> Result<()> {
         let script = json!({"api": [{"on": {"resource": "pods/exec"}, "when": {"times": 1}, "effect": effect}]});
@@ -114,11 +114,11 @@ async fn what_is_not_run_or_not_heard_is_told_apart() -> Result<()> {
     shell.ran().clear();
     fault(json!("reset_before"))?;
     let lost = failed(exec(&HELLO)).await;
-    assert!(matches!(lost.failure, Failure::Lost(_)), "{lost}");
+    assert!(matches!(lost.failure, CallFailure::Lost(_)), "{lost}");
     assert_eq!(shell.ran().len(), 0);
     fault(json!("reset_after"))?;
     let lost = failed(exec(&HELLO)).await;
-    assert!(matches!(lost.failure, Failure::Lost(_)), "{lost}");
+    assert!(matches!(lost.failure, CallFailure::Lost(_)), "{lost}");
     assert_eq!(shell.ran().len(), 1);
     Ok(())
 }

@@ -11,7 +11,7 @@ use chrono::{DateTime, TimeDelta};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use tower::ServiceExt as _;
-use windlass_cluster::lease::{self, Claim, Held, Holder, LeaseError, Release, Taking};
+use windlass_cluster::lease::{self, AcquireMode, Claim, Holder, LeaseError, LeaseGuard, ReleaseOutcome};
 use windlass_cluster::views::MachineConfigPool;
 use windlass_cluster::{Cluster, Patch, Settings};
 use windlass_engine::{ActivityError, Clock, Event, Registry, RunId, Timestamp, Until, Worker, WorkerOptions};
@@ -75,16 +75,16 @@ impl Laptop {
         Self { cluster, claim: Claim { holder, who: who.to_owned(), pid: 4242 }, offline, surprise }
     }
 
-    async fn take(&self, taking: &Taking, adopting: &[RunId]) -> Result<Held, LeaseError> {
+    async fn take(&self, taking: &AcquireMode, adopting: &[RunId]) -> Result<LeaseGuard, LeaseError> {
         lease::take(&self.cluster, &self.claim, taking, adopting, &|_| ()).await
     }
 
-    async fn start(&self) -> Result<Held, LeaseError> {
-        self.take(&Taking::Free, &[]).await
+    async fn start(&self) -> Result<LeaseGuard, LeaseError> {
+        self.take(&AcquireMode::IfFree, &[]).await
     }
 
-    async fn adopt(&self, force: bool, runs: &[RunId]) -> Result<Held, LeaseError> {
-        self.take(&Taking::Over { reason: "laptop lost".to_owned(), force }, runs).await
+    async fn adopt(&self, force: bool, runs: &[RunId]) -> Result<LeaseGuard, LeaseError> {
+        self.take(&AcquireMode::TakeOver { reason: "laptop lost".to_owned(), force }, runs).await
     }
 
     /// A write to the cluster.
@@ -182,7 +182,7 @@ async fn nothing_of_a_worker_that_was_ousted_reaches_the_cluster() {
     // Once lost it stays lost, whatever the lease says then.
     seize(sim.store(), &ana.claim.holder.to_string());
     assert!(ana.write("again").await.is_err());
-    assert!(matches!(of_ana.release().await, Ok(Release::Lost(_))));
+    assert!(matches!(of_ana.release().await, Ok(ReleaseOutcome::Lost(_))));
     assert_eq!(notes(&sim), ["before"]);
     drop(bo);
 }
@@ -230,7 +230,7 @@ async fn after_an_outage_for_both_exactly_one_goes_on() {
     let held = ana.start().await.expect("it is free");
     sleep(16).await;
     let cluster = (bo.cluster.clone(), bo.claim.clone());
-    let taking = tokio::spawn(async move { lease::take(&cluster.0, &cluster.1, &Taking::Free, &[], &|_| ()).await });
+    let taking = tokio::spawn(async move { lease::take(&cluster.0, &cluster.1, &AcquireMode::IfFree, &[], &|_| ()).await });
     sleep(1).await;
     for laptop in [&ana, &bo] {
         laptop.offline.store(true, Ordering::Release);
@@ -299,9 +299,9 @@ async fn a_run_that_went_on_elsewhere_stays_there() {
     drop(ana.start().await.expect("it is free"));
     let of_bo = bo.adopt(true, &[run(1)]).await.expect("by force");
     assert!(of_bo.adopted_elsewhere(run(1)).is_none(), "it is bo's own now");
-    assert_eq!(of_bo.release().await.ok(), Some(Release::GivenBack));
+    assert_eq!(of_bo.release().await.ok(), Some(ReleaseOutcome::Released));
     let of_eve = eve.start().await.expect("it was given back");
-    assert_eq!(of_eve.release().await.ok(), Some(Release::GivenBack));
+    assert_eq!(of_eve.release().await.ok(), Some(ReleaseOutcome::Released));
     sleep(3600 * 24 * 30).await;
     let began = Instant::now();
     let of_ana = ana.start().await.expect("it was given back");
@@ -339,9 +339,9 @@ async fn a_lease_is_not_given_back_while_a_write_may_still_land() {
         FaultScript { api: vec![ApiFault { on, when: FaultTrigger { times: Some(1), ..FaultTrigger::default() }, effect }] }
     };
     for (effect, expect) in [
-        (FaultEffect::ResetBefore, Release::RunsOut),
-        (FaultEffect::ResetAfter, Release::RunsOut),
-        (FaultEffect::Status { code: 409, retry_after_seconds: None, applied: false }, Release::GivenBack),
+        (FaultEffect::ResetBefore, ReleaseOutcome::LeftToExpire),
+        (FaultEffect::ResetAfter, ReleaseOutcome::LeftToExpire),
+        (FaultEffect::Status { code: 409, retry_after_seconds: None, applied: false }, ReleaseOutcome::Released),
     ] {
         let held = ana.start().await.expect("it is hers");
         sim.faults().add(cut(effect.clone()));
@@ -352,7 +352,7 @@ async fn a_lease_is_not_given_back_while_a_write_may_still_land() {
     sim.faults().add(cut(FaultEffect::ResetBefore));
     assert!(ana.write("lost").await.is_err());
     sleep(90).await;
-    assert_eq!(held.release().await.ok(), Some(Release::GivenBack));
+    assert_eq!(held.release().await.ok(), Some(ReleaseOutcome::Released));
     assert_eq!(lease_of(&sim)["spec"]["holderIdentity"], "");
 }
 
@@ -367,7 +367,7 @@ async fn a_missing_permission_is_named() {
 }
 
 /// Drives the stage's run with a laptop's connection, as far as it goes.
-async fn drive(test_cluster: &TestCluster, laptop: &Laptop, held: &Held, begins: bool) {
+async fn drive(test_cluster: &TestCluster, laptop: &Laptop, held: &LeaseGuard, begins: bool) {
     let leave: BTreeSet<RunId> =
         [test_cluster.run_id()].into_iter().filter(|run| held.adopted_elsewhere(*run).is_some()).collect();
     let options = WorkerOptions { until: Until::Settled, epoch: Some(held.epoch()), leave, ..WorkerOptions::default() };

@@ -8,9 +8,11 @@ use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 use windlass_activities::ovn::backup::BackUpDatabase;
 use windlass_activities::ovn::central::{AwaitCentralRollout, RemoveCentralPod, SetCentralMembers};
-use windlass_activities::ovn::clients::{AwaitClient, Client, ListClients, ListStalePods, RestartOvsPod, SetDatabaseAddresses};
+use windlass_activities::ovn::clients::{
+    AwaitClient, ListClients, ListStalePods, OvnClient, RestartOvsPod, SetDatabaseAddresses,
+};
 use windlass_activities::ovn::label::{LabelNode, NodeLabel};
-use windlass_activities::ovn::{Database, OvnNamespace, Standing};
+use windlass_activities::ovn::{Database, OvnNamespace, RaftMemberState};
 use windlass_cluster::NodeName;
 use windlass_engine::FailureKind;
 use windlass_sim::store::resources::PODS;
@@ -117,7 +119,7 @@ async fn databases_are_copied_from_a_follower_and_found_again() -> Result<()> {
         let raft = central.raft(database).context("a raft")?;
         let source =
             raft.servers.iter().find(|server| server.pod.as_ref().is_some_and(|pod| copy.evidence.contains(pod.as_str())));
-        assert_eq!(source.map(|server| &server.standing), Some(&Standing::Follower), "{}", copy.evidence);
+        assert_eq!(source.map(|server| &server.standing), Some(&RaftMemberState::Follower), "{}", copy.evidence);
         let text = std::fs::read_to_string(&copy.path)?;
         assert_eq!(text.len() as u64, copy.bytes);
         assert!(text.contains(database.schema()), "{text}");
@@ -138,7 +140,7 @@ async fn databases_are_copied_from_a_follower_and_found_again() -> Result<()> {
     Ok(())
 }
 
-async fn set_addresses(harness: &OvnHarness, client: &Client, addresses: &[IpAddr]) -> Result<String> {
+async fn set_addresses(harness: &OvnHarness, client: &OvnClient, addresses: &[IpAddr]) -> Result<String> {
     let set = SetDatabaseAddresses { client: client.clone(), addresses: addresses.to_vec() };
     assert!(!harness.attempt(1, &set).await?.already);
     assert!(harness.attempt(1, &set).await?.already);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use windlass_activities::network::reboot::{ArmReboot, Boot, CheckLogins, ReadBoots, RebootArmed, RebootWay};
+use windlass_activities::network::reboot::{ArmReboot, Boot, CheckLogins, ReadBoots, RebootArmed, RebootMethod};
 use windlass_cluster::hosts::HostAccess;
 use windlass_cluster::{Cluster, ExternalTransport, Settings};
 use windlass_engine::{
@@ -50,13 +50,13 @@ impl Harness {
 
     async fn arm(&self, boot: &Boot) -> Result<RebootArmed, ActivityError> {
         let at = self.clock.now().plus(Duration::from_secs(60));
-        let way = HostAccess::Ssh { user: RebootWay::USER.to_owned() };
+        let way = HostAccess::Ssh { user: RebootMethod::USER.to_owned() };
         let arm = ArmReboot { boot: boot.clone(), at, unit: UNIT.to_owned(), way };
         attempt(&self.cluster, &self.clock, &arm).await
     }
 
     async fn logins(&self) -> Result<Vec<String>, ActivityError> {
-        let check = CheckLogins { user: RebootWay::USER.to_owned() };
+        let check = CheckLogins { user: RebootMethod::USER.to_owned() };
         Ok(attempt(&self.cluster, &self.clock, &check).await?.blockers)
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use chrono::{TimeZone, Utc};
 use windlass_activities::update::credentials::{AwaitCredentialsUpgradeable, CredentialsMode, ReadCredentials, SetUpgradeableTo};
 use windlass_activities::update::release::{Minor, Release};
-use windlass_activities::update::target::{CheckDisconnected, CheckRisks, ResolveTarget, SetUpstream, Target};
+use windlass_activities::update::target::{CheckDisconnected, CheckRisks, ResolveTarget, SetUpstream, UpdateTarget};
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::{Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, RunId, Timestamp, TokioClock};
 use windlass_sim::shape::{CcoMode as Mode, CredentialsShape, MirrorShape};
@@ -35,7 +35,7 @@ impl Harness {
         activity.run(ActivityContext::new(self.cluster.clone(), attempt, self.clock.clone(), Arc::new(|_| {}))).await
     }
 
-    async fn resolve(&self, channel: &str, wanted: &str, accept: &[&str]) -> Result<Target, ActivityError> {
+    async fn resolve(&self, channel: &str, wanted: &str, accept: &[&str]) -> Result<UpdateTarget, ActivityError> {
         let accept_risks = accept.iter().map(|&name| name.to_owned()).collect();
         let channel = Some(channel.into());
         self.run(ResolveTarget { channel, wanted: wanted.parse().unwrap(), accept_risks, upstream: None, graphs: Vec::new() })

@@ -7,7 +7,7 @@ use windlass_activities::kuryr::detach::{DetachSubnet, RemoveSubPorts};
 use windlass_activities::kuryr::finalizers::{DeleteGatewayService, Finalized, RemoveFinalizers};
 use windlass_activities::kuryr::ports::DeletePorts;
 use windlass_activities::kuryr::sweep::SweepKuryr;
-use windlass_activities::kuryr::{KuryrInventory, KuryrNet, Named};
+use windlass_activities::kuryr::{CloudObjectRef, KuryrInventory, KuryrNet};
 use windlass_engine::{Approval, WorkflowContext, WorkflowResult};
 
 use super::report::router_stays;
@@ -104,7 +104,7 @@ impl CleanUp<'_> {
         if let Some(router) = &self.inventory.router {
             self.detach(net, &router.id).await?;
         }
-        self.delete(CloudKind::Network, &Named { id: net.id.clone(), name: net.name.clone() }).await.map(drop)
+        self.delete(CloudKind::Network, &CloudObjectRef { id: net.id.clone(), name: net.name.clone() }).await.map(drop)
     }
 
     async fn detach(&self, net: &KuryrNet, router: &str) -> WorkflowResult<()> {
@@ -126,14 +126,15 @@ impl CleanUp<'_> {
     async fn router(&self) -> WorkflowResult<Option<String>> {
         match &self.inventory.router {
             Some(router) if router.stays.is_none() => {
-                let outcome = self.delete(CloudKind::Router, &Named { id: router.id.clone(), name: router.name.clone() }).await?;
+                let outcome =
+                    self.delete(CloudKind::Router, &CloudObjectRef { id: router.id.clone(), name: router.name.clone() }).await?;
                 Ok(outcome.kept.then_some(outcome.evidence))
             }
             Some(_) | None => Ok(router_stays(self.inventory)),
         }
     }
 
-    async fn all(&self, kind: CloudKind, objects: &[Named]) -> WorkflowResult<()> {
+    async fn all(&self, kind: CloudKind, objects: &[CloudObjectRef]) -> WorkflowResult<()> {
         for few in objects.chunks(BALANCERS_AT_A_TIME) {
             let mut deletions = Vec::with_capacity(few.len());
             for object in few {
@@ -144,7 +145,7 @@ impl CleanUp<'_> {
         Ok(())
     }
 
-    async fn delete(&self, kind: CloudKind, object: &Named) -> WorkflowResult<CloudObjectGone> {
+    async fn delete(&self, kind: CloudKind, object: &CloudObjectRef) -> WorkflowResult<CloudObjectGone> {
         let step = DeleteCloudObject {
             cloud: self.cloud.to_owned(),
             tag: self.inventory.tag(),

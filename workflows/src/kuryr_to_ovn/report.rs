@@ -21,7 +21,7 @@ pub(crate) fn warnings(inventory: &KuryrInventory) -> Vec<String> {
     lines.extend(remains.exposed.iter().any(will_move).then(|| HOW_TO_KEEP.to_owned()));
     lines.push(format!(
         "Kuryr has {} with the tag {}; the gate {CLEAN_UP_GATE} lists them again before they are deleted",
-        inventory.in_words(),
+        inventory.describe(),
         inventory.tag()
     ));
     lines.extend(not_deleted(inventory));
@@ -35,7 +35,7 @@ pub(super) fn question(cloud: &str, inventory: &KuryrInventory) -> String {
     let mut lines = vec![format!(
         "Delete what Kuryr created in cloud {cloud}?\nThese are {}{}. Each is deleted by its id, and only if it has the tag {}, so no \
          other cluster in the project is affected. This can't be undone. Rejecting ends the run.",
-        inventory.in_words(),
+        inventory.describe(),
         router.unwrap_or_default(),
         inventory.tag()
     )];

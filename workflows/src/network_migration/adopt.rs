@@ -1,6 +1,6 @@
 //! Going on with a migration that somebody began by hand: what was done is found out, shown, agreed to, and not done again.
 
-use windlass_activities::network::infer::{InferStep, Inferred, Step};
+use windlass_activities::network::infer::{InferStep, Inferred, MigrationStep};
 use windlass_engine::{Gate, WorkflowError, WorkflowResult};
 
 use super::MigrationRun;
@@ -33,8 +33,8 @@ impl MigrationRun<'_> {
     pub(crate) async fn catch_up(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<AdoptionOutcome> {
         let found = self.confirm_step().await?;
         self.evidence.extend(found.evidence.iter().map(|line| format!("found: {line}")));
-        let Some(step) = found.step.filter(|step| *step != Step::Done) else { return Ok(AdoptionOutcome::Done) };
-        let report = if step <= Step::Prepared { Some(self.check().await?) } else { None };
+        let Some(step) = found.step.filter(|step| *step != MigrationStep::Done) else { return Ok(AdoptionOutcome::Done) };
+        let report = if step <= MigrationStep::Prepared { Some(self.check().await?) } else { None };
         if report.is_some() {
             self.ask_for_etcd_backup().await?;
         }
@@ -46,12 +46,12 @@ impl MigrationRun<'_> {
         self.record_unfinished()?;
         if self.is_rollback() {
             self.continue_rollback(&found, changes).await?;
-        } else if step <= Step::Prepared {
+        } else if step <= MigrationStep::Prepared {
             self.pools_prepared(&found, "adopted").await?;
             self.verify_prepared().await?;
             let boots = self.switch().await?;
             self.reboot(&boots).await?;
-        } else if step == Step::Switched {
+        } else if step == MigrationStep::Switched {
             self.check_logins().await?;
             let boots = self.request_reboots(found.left).await?;
             self.reboot(&boots).await?;

@@ -7,7 +7,7 @@ use windlass_activities::network::backup::BackUpNetwork;
 use windlass_activities::network::check::{CheckMigration, MigrationReport};
 use windlass_activities::network::operator::EndMigration;
 use windlass_activities::network::policies::{BackUpHostPolicies, DeleteHostPolicy, HostPolicyDeleted};
-use windlass_activities::network::reboot::{CheckLogins, CheckServers, RebootWay};
+use windlass_activities::network::reboot::{CheckLogins, CheckServers, RebootMethod};
 use windlass_activities::network::tunnels::CheckTunnels;
 use windlass_activities::update::verify::CheckHealth;
 use windlass_engine::{Gate, WorkflowError, WorkflowResult};
@@ -66,9 +66,11 @@ impl MigrationRun<'_> {
     /// Which hosts could not be told to reboot: once the network is switched, it is too late to let anybody in.
     async fn login_blockers(&self) -> WorkflowResult<Vec<String>> {
         let found = match &self.input.reboot_by {
-            RebootWay::Daemon => return Ok(Vec::new()),
-            RebootWay::Ssh { user } => self.ctx.run(CheckLogins { user: user.clone() }).timeout(LOGINS_LIMIT).await?,
-            RebootWay::OpenStack { cloud } => self.ctx.run(CheckServers { cloud: cloud.clone() }).timeout(LOGINS_LIMIT).await?,
+            RebootMethod::Daemon => return Ok(Vec::new()),
+            RebootMethod::Ssh { user } => self.ctx.run(CheckLogins { user: user.clone() }).timeout(LOGINS_LIMIT).await?,
+            RebootMethod::OpenStack { cloud } => {
+                self.ctx.run(CheckServers { cloud: cloud.clone() }).timeout(LOGINS_LIMIT).await?
+            }
         };
         Ok(found.blockers)
     }

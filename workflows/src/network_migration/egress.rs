@@ -36,7 +36,7 @@ impl MigrationRun<'_> {
             astray = self.egress_differences(expected, 0).await?;
         }
         self.evidence.push(match astray.as_slice() {
-            [] => format!("migrated: {}", expected.in_words()),
+            [] => format!("migrated: {}", expected.describe()),
             lines => format!("not migrated, and accepted: {}", lines.join("; ")),
         });
         Ok(())

@@ -23,7 +23,7 @@ use windlass_activities::network::operator::{AwaitNetworkOperator, EndMigration,
 use windlass_activities::network::policies::{BackUpHostPolicies, DeleteHostPolicy};
 use windlass_activities::network::prepared::CheckPrepared;
 use windlass_activities::network::reboot::{
-    ArmReboot, AwaitReboots, Boot, CheckLogins, CheckServers, ReadBoots, ReadServers, RebootServer, RebootWay,
+    ArmReboot, AwaitReboots, Boot, CheckLogins, CheckServers, ReadBoots, ReadServers, RebootMethod, RebootServer,
 };
 use windlass_activities::network::remove::{AwaitNamespaceGone, ClearPluginSettings, DeleteNamespace};
 use windlass_activities::network::settings::{ClusterRange, Features, OvnSettings};
@@ -99,8 +99,8 @@ pub struct NetworkMigration {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub health_seconds: Option<u64>,
     /// How the hosts are told to reboot.
-    #[serde(skip_serializing_if = "RebootWay::is_daemon")]
-    pub reboot_by: RebootWay,
+    #[serde(skip_serializing_if = "RebootMethod::is_daemon")]
+    pub reboot_by: RebootMethod,
     /// How long after one host the next reboots, in seconds; all at once if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reboot_interval_seconds: Option<u32>,
@@ -201,8 +201,8 @@ enum OutageState {
 impl<'a> MigrationRun<'a> {
     pub(crate) fn new(ctx: &'a WorkflowContext, input: &'a NetworkMigration, from: NetworkPlugin, to: NetworkPlugin) -> Self {
         let cloud = match &input.reboot_by {
-            RebootWay::OpenStack { cloud } => Some(cloud.clone()),
-            RebootWay::Daemon | RebootWay::Ssh { .. } => None,
+            RebootMethod::OpenStack { cloud } => Some(cloud.clone()),
+            RebootMethod::Daemon | RebootMethod::Ssh { .. } => None,
         };
         Self { ctx, input, from, to, cloud, evidence: Vec::new(), nodes: 0, outage: OutageState::None, is_open: false }
     }

@@ -4,7 +4,7 @@
 //! Nothing here waits for a healthy cluster while the pools are paused: the machine-config operator is degraded for as long as the
 //! control plane's pool is paused with a configuration ahead of it.
 
-use windlass_activities::network::infer::{Inferred, Step};
+use windlass_activities::network::infer::{Inferred, MigrationStep};
 use windlass_activities::network::operator::POOL_NOT_PAUSED;
 use windlass_activities::update::pool::{PausePool, PoolState, ReleasePool, ReturnPool};
 use windlass_engine::{Gate, WorkflowError, WorkflowResult};
@@ -56,13 +56,13 @@ impl MigrationRun<'_> {
         let paused: Vec<PoolState> = found.unrendered.iter().chain(&found.rendered).filter(|pool| pool.paused).cloned().collect();
         changes.keep_pools(true);
         changes.pause_pools(self.ctx, &paused, ADVICE).await?;
-        if found.step <= Some(Step::Prepared) {
+        if found.step <= Some(MigrationStep::Prepared) {
             self.applied(self.from, Some(self.to), "accepted").await?;
             let approval = self.ask_to_switch("the pools stay paused").await?;
             self.outage_window(|| async { Ok(()) }).await?;
             let boots = self.switch_now(&approval).await?;
             self.rebooted(&boots).await?;
-        } else if found.step == Some(Step::Switched) {
+        } else if found.step == Some(MigrationStep::Switched) {
             self.check_logins().await?;
             let boots = self.request_reboots(found.left.clone()).await?;
             self.rebooted(&boots).await?;

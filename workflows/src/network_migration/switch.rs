@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use windlass_activities::network::reboot::{Boot, Boots, ReadBoots, RebootWay};
+use windlass_activities::network::reboot::{Boot, Boots, ReadBoots, RebootMethod};
 use windlass_activities::network::switch::{AwaitMultus, SwitchPlugin};
 use windlass_cluster::hosts::HostAccess;
 use windlass_engine::{Approval, Gate, WorkflowError, WorkflowResult};
@@ -67,9 +67,9 @@ impl MigrationRun<'_> {
     pub(super) async fn request_reboots(&mut self, boots: Boots) -> WorkflowResult<Vec<Boot>> {
         self.ctx.status("telling nodes to reboot");
         match &self.input.reboot_by {
-            RebootWay::Daemon => self.arm_all(&boots, &HostAccess::Daemon).await?,
-            RebootWay::Ssh { user } => self.arm_all(&boots, &HostAccess::Ssh { user: user.clone() }).await?,
-            RebootWay::OpenStack { cloud } => self.reboot_servers(&boots, cloud).await?,
+            RebootMethod::Daemon => self.arm_all(&boots, &HostAccess::Daemon).await?,
+            RebootMethod::Ssh { user } => self.arm_all(&boots, &HostAccess::Ssh { user: user.clone() }).await?,
+            RebootMethod::OpenStack { cloud } => self.reboot_servers(&boots, cloud).await?,
         }
         let reboots: Vec<Boot> = boots.workers.into_iter().chain(boots.control_plane).collect();
         self.outage = OutageState::RebootsRequested(reboots.clone());

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use windlass_activities::ovn::clients::{AwaitClient, Client, ListClients, ListStalePods, RestartOvsPod, SetDatabaseAddresses};
+use windlass_activities::ovn::clients::{
+    AwaitClient, ListClients, ListStalePods, OvnClient, RestartOvsPod, SetDatabaseAddresses,
+};
 use windlass_activities::ovn::{OvnNamespace, list};
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
@@ -31,7 +33,7 @@ impl MembershipChange<'_> {
         Ok(())
     }
 
-    async fn update_client(&self, name: &str, client: &Client) -> WorkflowResult<()> {
+    async fn update_client(&self, name: &str, client: &OvnClient) -> WorkflowResult<()> {
         let (ctx, addresses) = (self.ctx, self.node_ips.clone());
         let set = SetDatabaseAddresses { client: client.clone(), addresses: addresses.clone() };
         retry_or_ask(ctx, &format!("tell-{}-{name}", client.name), |_| ctx.run(set.clone())).await?;
@@ -54,7 +56,11 @@ impl MembershipChange<'_> {
 }
 
 /// Lists the workloads that are told where the databases are; all of them must be told the same as ovn-central is.
-pub(super) async fn listed(ctx: &WorkflowContext, namespace: OvnNamespace, node_ips: &[IpAddr]) -> WorkflowResult<Vec<Client>> {
+pub(super) async fn listed(
+    ctx: &WorkflowContext,
+    namespace: OvnNamespace,
+    node_ips: &[IpAddr],
+) -> WorkflowResult<Vec<OvnClient>> {
     let sorted = |addresses: &[IpAddr]| addresses.iter().copied().collect::<BTreeSet<_>>();
     let clients = ctx.run(ListClients { namespace }).await?;
     let other = clients.iter().filter(|client| sorted(&client.addresses) != sorted(node_ips));

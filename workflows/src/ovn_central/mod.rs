@@ -16,13 +16,15 @@ use uuid::Uuid;
 use windlass_activities::ovn::backup::BackUpDatabase;
 use windlass_activities::ovn::central::{AwaitCentralRollout, RemoveCentralPod, SetCentralMembers};
 use windlass_activities::ovn::check::{CentralReport, CheckCentral, Leaving};
-use windlass_activities::ovn::clients::{AwaitClient, Client, ListClients, ListStalePods, RestartOvsPod, SetDatabaseAddresses};
+use windlass_activities::ovn::clients::{
+    AwaitClient, ListClients, ListStalePods, OvnClient, RestartOvsPod, SetDatabaseAddresses,
+};
 use windlass_activities::ovn::directory::{DatabaseDirectory, LookAtDirectory, MoveDirectoryAside, SweepHostPods};
 use windlass_activities::ovn::kick::KickServer;
 use windlass_activities::ovn::label::LabelNode;
 use windlass_activities::ovn::members::AwaitMembers;
 use windlass_activities::ovn::monitor::MoveMonitor;
-use windlass_activities::ovn::{Database, OvnNamespace, Placement};
+use windlass_activities::ovn::{Database, MemberPlacement, OvnNamespace};
 use windlass_activities::windows::FindWindow;
 use windlass_cluster::NodeName;
 use windlass_cluster::hosts::HostAccess;
@@ -107,11 +109,11 @@ struct MembershipChange<'a> {
     ctx: &'a WorkflowContext,
     terms: &'a CentralTerms,
     report: &'a CentralReport,
-    placement: Placement,
+    placement: MemberPlacement,
     clusters: Vec<(Database, Uuid)>,
     access: HostAccess,
     node_ips: Vec<IpAddr>,
-    clients: Vec<Client>,
+    clients: Vec<OvnClient>,
     evidence: Vec<String>,
     /// Whether pods of ours may be out.
     reaches_disks: bool,
@@ -303,7 +305,7 @@ fn question(leaving: &Leaving, members: usize) -> String {
     format!(
         "Remove {} from ovn-central?\nIt is server {}. A server that was removed can't come back under its old id.{outage}\nRejecting ends \
          the run; nothing was changed yet.",
-        leaving.in_words(),
+        leaving.describe(),
         each.join(" and "),
     )
 }

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use windlass_activities::ovn::label::LabelNode;
 use windlass_activities::ovn::monitor::MoveMonitor;
-use windlass_activities::ovn::{Installation, Placement};
+use windlass_activities::ovn::{Installation, MemberPlacement};
 use windlass_cluster::NodeName;
 use windlass_engine::{Gate, WorkflowResult};
 
@@ -49,7 +49,7 @@ impl MembershipChange<'_> {
             retry_or_ask(self.ctx, &format!("monitor-{name}"), |_| self.ctx.run(step.clone())).await?;
         }
         if let Some(label) = switch_to {
-            self.placement = Placement::Label(label);
+            self.placement = MemberPlacement::Label(label);
         }
         Ok(())
     }

@@ -7,7 +7,7 @@ use windlass_activities::update::admin_ack::UNKNOWN_UNTIL_HOP;
 use windlass_activities::update::deadline::{Deadline, ReadDeadlines};
 use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_activities::update::pool::{ListPools, PoolState};
-use windlass_activities::update::target::{ResolveTarget, Target};
+use windlass_activities::update::target::{ResolveTarget, UpdateTarget};
 use windlass_activities::windows::{FindWindow, Placement};
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 use windlass_engine::{Effect, WorkflowError};
@@ -36,7 +36,7 @@ pub fn plan(sources: &PlanSources<'_>) -> Plan {
     warnings.extend(sources.draft.kuryr.iter().flat_map(crate::kuryr_to_ovn::report::warnings));
     warnings.extend(sources.notes.iter().cloned());
     warnings.extend(from_results::<ResolvePath, _>(sources, |path: UpdatePath| path.notes));
-    warnings.extend(from_results::<ResolveTarget, _>(sources, |target: Target| target.notes));
+    warnings.extend(from_results::<ResolveTarget, _>(sources, |target: UpdateTarget| target.notes));
     warnings.extend(near_deadlines(sources));
     warnings.extend(long_pause(&sources.draft.dry_run.deeds));
     // Without the members, or the step, that a look did not find there is no way on, which its blockers have said.
@@ -125,7 +125,7 @@ fn facts(sources: &PlanSources<'_>) -> Vec<String> {
         lines.extend((!path.hops.is_empty()).then(|| format!("edges read from {}", path.source)));
         lines
     });
-    facts.extend(from_results::<ResolveTarget, _>(sources, |target: Target| {
+    facts.extend(from_results::<ResolveTarget, _>(sources, |target: UpdateTarget| {
         let mut lines = vec![
             format!("from {} ({})", target.from.version, target.from.digest()),
             format!("to {} ({})", target.release.title(), target.release.digest()),
@@ -192,7 +192,7 @@ pub(super) fn of_central(report: &CentralReport) -> Vec<String> {
         });
         lines.push(format!("{} database {cluster}: {}", raft.database, each.collect::<Vec<_>>().join(", ")));
     }
-    lines.extend(report.leaving.iter().map(|leaving| format!("leaves: {}", leaving.in_words())));
+    lines.extend(report.leaving.iter().map(|leaving| format!("leaves: {}", leaving.describe())));
     lines.extend(report.joining.iter().map(|address| format!("joins: {address}")));
     lines
 }

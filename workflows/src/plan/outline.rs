@@ -8,7 +8,7 @@ use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_activities::update::pool::{AwaitPool, ListPools, PoolState};
 use windlass_activities::update::release::Release;
-use windlass_activities::update::target::{ResolveTarget, Target};
+use windlass_activities::update::target::{ResolveTarget, UpdateTarget};
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep, TimedStep};
 use windlass_engine::{Effect, Timestamp};
 
@@ -76,7 +76,7 @@ pub struct PlanSection {
 /// Sums up a plan that was made of these findings. Pure.
 pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
     let path = from_results::<ResolvePath, _>(sources, |path: UpdatePath| vec![path]).pop();
-    let target = from_results::<ResolveTarget, _>(sources, |target: Target| vec![target]).pop();
+    let target = from_results::<ResolveTarget, _>(sources, |target: UpdateTarget| vec![target]).pop();
     let from = path.as_ref().map(|path| &path.from).or(target.as_ref().map(|target| &target.from));
     let (p50_seconds, p90_seconds) = work(sources);
     let canaries = from_results::<ChooseWaves, _>(sources, |waves: Waves| {
@@ -129,7 +129,7 @@ fn nodes_rebooted(sources: &PlanSources<'_>) -> usize {
     of_pools(&pools)
 }
 
-fn facts(sources: &PlanSources<'_>, path: Option<&UpdatePath>, target: Option<&Target>) -> Vec<(&'static str, String)> {
+fn facts(sources: &PlanSources<'_>, path: Option<&UpdatePath>, target: Option<&UpdateTarget>) -> Vec<(&'static str, String)> {
     let mut facts = Vec::new();
     if let Some(path) = path {
         let hops = path.hops.iter().map(|hop| match &hop.release {

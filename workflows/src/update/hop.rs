@@ -31,7 +31,7 @@ pub(super) struct FirstHopApproval {
     /// The version that the credentials were prepared for, if the cluster has yet to be told.
     pub(super) credentials: Option<String>,
     /// The acknowledgements that a person gave, to be written to the cluster.
-    pub(super) acknowledged: Vec<admin_ack::Gate>,
+    pub(super) acknowledged: Vec<admin_ack::AdminGate>,
     /// The latest moment at which the hop can start; none if it is bound to no window.
     pub(super) latest_start: Option<Timestamp>,
 }
@@ -147,7 +147,7 @@ pub(super) async fn confirm_acknowledgements(
     ctx: &WorkflowContext,
     name: &str,
     release: &Release,
-) -> WorkflowResult<Vec<admin_ack::Gate>> {
+) -> WorkflowResult<Vec<admin_ack::AdminGate>> {
     let wanted = ctx.run(ReadGates {}).await?;
     if !wanted.missing.is_empty() {
         let texts: Vec<String> = wanted.missing.iter().map(|gate| format!("- {}\n  ({})", gate.text, gate.key)).collect();

@@ -10,19 +10,19 @@ mod progress;
 use windlass_cluster::Snapshot;
 
 use super::{Concern, Reason, operator_troubles};
-use nodes::Nodes;
-use pools::Pools;
-use progress::Progress;
+use nodes::NodeDiagnostics;
+use pools::PoolDiagnostics;
+use progress::UpdateProgress;
 
 /// What is remembered from one picture to the next.
 #[derive(Debug, Default)]
-pub struct Asides {
-    nodes: Nodes,
-    pools: Pools,
-    progress: Progress,
+pub struct Diagnostics {
+    nodes: NodeDiagnostics,
+    pools: PoolDiagnostics,
+    progress: UpdateProgress,
 }
 
-impl Asides {
+impl Diagnostics {
     /// Compares a picture with what was seen before, and says what is worth knowing.
     pub fn look(&mut self, snapshot: &Snapshot) -> Vec<Reason> {
         let mut found = self.nodes.look(snapshot);
@@ -37,14 +37,14 @@ impl Asides {
 
 /// What is told of a wait: the reasons of its condition and the asides. Of a node only the gravest is told, and of a drain that
 /// fails only the node, not the pool and the operator that are degraded for it.
-pub fn merged(reasons: &[Reason], asides: Vec<Reason>) -> Vec<Reason> {
+pub fn merged(reasons: &[Reason], diagnostics: Vec<Reason>) -> Vec<Reason> {
     let outdone = |reason: &&Reason| {
         let graver = |other: &Reason| other.subject == reason.subject && other.concern < reason.concern;
         let better = |aside: &Reason| aside.subject == reason.subject && aside.concern <= reason.concern;
-        reason.subject.starts_with("node ") && (reasons.iter().any(graver) || asides.iter().any(better))
+        reason.subject.starts_with("node ") && (reasons.iter().any(graver) || diagnostics.iter().any(better))
     };
     let mut told: Vec<Reason> = reasons.iter().filter(|reason| !outdone(reason)).cloned().collect();
-    for aside in asides {
+    for aside in diagnostics {
         if !told.contains(&aside) {
             told.push(aside);
         }
@@ -72,9 +72,9 @@ mod tests {
 
     #[test]
     fn a_healthy_cluster_gives_nothing_to_tell() {
-        let mut asides = Asides::default();
-        assert_eq!(asides.look(&healthy()), []);
-        assert_eq!(asides.look(&Snapshot { now: at(300), ..healthy() }), []);
+        let mut diagnostics = Diagnostics::default();
+        assert_eq!(diagnostics.look(&healthy()), []);
+        assert_eq!(diagnostics.look(&Snapshot { now: at(300), ..healthy() }), []);
     }
 
     #[test]
@@ -86,7 +86,7 @@ mod tests {
                 degraded.last_transition_time = Some(at(-minutes).to_datetime());
                 dns.status.conditions[2] = degraded;
             });
-            let found = Asides::default().look(&snapshot);
+            let found = Diagnostics::default().look(&snapshot);
             assert_eq!(found.iter().map(ToString::to_string).collect::<Vec<_>>(), expect);
         };
         check(4, &[]);
@@ -102,12 +102,12 @@ mod tests {
             reason("pool worker", "is moving", Concern::Waiting),
             reason("operator dns", "is degraded", Concern::Broken),
         ];
-        let asides = vec![
+        let diagnostics = vec![
             reason("operator dns", "is degraded", Concern::Broken),
             reason("node a", "does not come back", Concern::Broken),
             reason("pool worker", "has another target", Concern::Odd),
         ];
-        let told: Vec<String> = merged(&verdict, asides).iter().map(ToString::to_string).collect();
+        let told: Vec<String> = merged(&verdict, diagnostics).iter().map(ToString::to_string).collect();
         assert_eq!(
             told,
             [

@@ -12,7 +12,7 @@ use crate::condition::nodes::{configuring, not_ready, subject};
 use crate::condition::{Concern, Reason};
 
 /// How many boots as long as those seen a node may take.
-const PATIENCE: u32 = 3;
+const WAIT_LIMIT: u32 = 3;
 /// A node that takes less is never called lost, whatever was seen of others: a check of disks or firmware takes so long.
 const SHORTEST: Duration = Duration::from_secs(10 * 60);
 /// A node that takes longer is called lost, whatever was seen of others.
@@ -25,8 +25,8 @@ const REMEMBERED: Duration = Duration::from_secs(30 * 60);
 
 /// What is remembered of nodes.
 #[derive(Debug, Default)]
-pub(super) struct Nodes {
-    known: BTreeMap<String, Memory>,
+pub(super) struct NodeDiagnostics {
+    known: BTreeMap<String, NodeHistory>,
     /// The nodes of the last picture.
     seen: Objects<Node>,
     /// Those that were rebooted more than once.
@@ -36,7 +36,7 @@ pub(super) struct Nodes {
 }
 
 #[derive(Debug, Default)]
-struct Memory {
+struct NodeHistory {
     boot_id: String,
     boots: u32,
     away_since: Option<Timestamp>,
@@ -45,7 +45,7 @@ struct Memory {
     gone_since: Option<Timestamp>,
 }
 
-impl Nodes {
+impl NodeDiagnostics {
     pub(super) fn look(&mut self, snapshot: &Snapshot) -> Vec<Reason> {
         // The first lists may not be whole; a cluster without nodes is not one.
         if snapshot.nodes.is_empty() {
@@ -95,7 +95,7 @@ impl Nodes {
     }
 
     fn limit(&self) -> Duration {
-        self.slowest_boot.map_or(UNKNOWN, |boot| (boot * PATIENCE).clamp(SHORTEST, LONGEST))
+        self.slowest_boot.map_or(UNKNOWN, |boot| (boot * WAIT_LIMIT).clamp(SHORTEST, LONGEST))
     }
 
     fn told(&self, node: &Node, now: Timestamp, limit: Duration) -> Vec<Reason> {
@@ -119,7 +119,7 @@ impl Nodes {
     }
 }
 
-impl Memory {
+impl NodeHistory {
     /// Takes in a picture of the node; returns how long a boot took that ended with it.
     fn note(&mut self, node: &Node, now: Timestamp) -> Option<Duration> {
         let boot_id = &node.status.node_info.boot_id;
@@ -145,7 +145,7 @@ impl Memory {
     }
 }
 
-fn odd_boots(node: &Node, memory: &Memory) -> Option<Reason> {
+fn odd_boots(node: &Node, memory: &NodeHistory) -> Option<Reason> {
     (memory.boots > 1).then(|| {
         let what = format!("was rebooted {} times instead of once", memory.boots);
         Reason::waiting(subject(node), what).graded(Concern::Odd)
@@ -154,12 +154,12 @@ fn odd_boots(node: &Node, memory: &Memory) -> Option<Reason> {
 
 /// Cordoned though the operator neither drains it nor is about to let it go.
 fn cordoned(node: &Node) -> Option<Reason> {
-    let foreign = node.spec.unschedulable && !node.is_drained_by_operator() && !node.has_open_drain_wish();
+    let foreign = node.spec.unschedulable && !node.is_drained_by_operator() && !node.has_pending_drain_request();
     let what = "is cordoned, and not by the update: it counts as unavailable and may hold up others";
     foreign.then(|| Reason::waiting(subject(node), what).since(node.cordoned_at()).graded(Concern::Odd))
 }
 
-fn uncordoned(node: &Node, memory: &Memory) -> Option<Reason> {
+fn uncordoned(node: &Node, memory: &NodeHistory) -> Option<Reason> {
     let what = "was uncordoned during its drain; pods may come back until the operator cordons it again";
     memory.uncordoned.then(|| Reason::waiting(subject(node), what).graded(Concern::Odd))
 }
@@ -185,10 +185,10 @@ mod tests {
     type Picture<'a> = (i64, &'a dyn Fn(&mut Snapshot));
 
     /// Shows the memory one picture after the other; returns what is told of the last.
-    fn told(pictures: &[Picture<'_>]) -> Vec<String> {
-        let (mut nodes, mut last) = (Nodes::default(), Vec::new());
+    fn told(snapshots: &[Picture<'_>]) -> Vec<String> {
+        let (mut nodes, mut last) = (NodeDiagnostics::default(), Vec::new());
         let mut snapshot = healthy();
-        for (minute, edit) in pictures {
+        for (minute, edit) in snapshots {
             snapshot.now = at(*minute);
             edit(&mut snapshot);
             last = nodes.look(&snapshot);

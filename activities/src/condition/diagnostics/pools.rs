@@ -9,18 +9,18 @@ use crate::condition::{Concern, Reason, pool_troubles};
 
 /// What is remembered of pools: every target that each was seen to have, in order.
 #[derive(Debug, Default)]
-pub(super) struct Pools {
-    targets: BTreeMap<String, Vec<Target>>,
+pub(super) struct PoolDiagnostics {
+    targets: BTreeMap<String, Vec<PoolTarget>>,
 }
 
 /// A rendered configuration, and what it was rendered from.
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct Target {
+struct PoolTarget {
     name: String,
     sources: Vec<String>,
 }
 
-impl Target {
+impl PoolTarget {
     fn of(pool: &MachineConfigPool) -> Self {
         let configuration = &pool.spec.configuration;
         Self {
@@ -30,11 +30,11 @@ impl Target {
     }
 }
 
-impl Pools {
+impl PoolDiagnostics {
     pub(super) fn look(&mut self, snapshot: &Snapshot) -> Vec<Reason> {
         for pool in snapshot.pools.values().filter(|pool| !pool.spec.configuration.name.is_empty()) {
             let targets = self.targets.entry(pool.name().to_owned()).or_default();
-            let target = Target::of(pool);
+            let target = PoolTarget::of(pool);
             if targets.last().is_none_or(|last| last.name != target.name) {
                 targets.push(target);
             }
@@ -45,7 +45,7 @@ impl Pools {
 }
 
 /// An update moves the target once; every other time somebody changed a configuration.
-fn moved(pool: &str, targets: &[Target]) -> Option<Reason> {
+fn moved(pool: &str, targets: &[PoolTarget]) -> Option<Reason> {
     let [_, .., before, last] = targets else { return None };
     if targets.len() < 3 {
         return None;
@@ -75,7 +75,7 @@ mod tests {
     #[test]
     fn a_target_that_moves_a_second_time_is_noted_with_what_was_added() {
         let check = |targets: &[(&str, &[&str])], expect: &[&str]| {
-            let (mut pools, mut snapshot, mut last) = (Pools::default(), healthy(), Vec::new());
+            let (mut pools, mut snapshot, mut last) = (PoolDiagnostics::default(), healthy(), Vec::new());
             for (target, sources) in targets {
                 pool(&mut snapshot, "master", |master| {
                     let source = sources.iter().map(|&name| ConfigurationSource { name: name.to_owned() }).collect();
@@ -108,7 +108,7 @@ mod tests {
             worker.spec.paused = true;
             worker.status.conditions.push(condition("NodeDegraded", Status::True, "Node worker-1 is reporting: \"disk full\""));
         });
-        let told: Vec<String> = Pools::default().look(&snapshot).iter().map(ToString::to_string).collect();
+        let told: Vec<String> = PoolDiagnostics::default().look(&snapshot).iter().map(ToString::to_string).collect();
         assert_eq!(told, ["!! pool worker is degraded: Node worker-1 is reporting: \"disk full\" (since 2026-03-01 10:00:00Z)"]);
     }
 }

@@ -13,11 +13,11 @@ const STANDSTILL: Duration = Duration::from_secs(40 * 60);
 
 /// What is remembered of the update's progress: all that moves while it goes on, and since when it is so.
 #[derive(Debug, Default)]
-pub(super) struct Progress {
+pub(super) struct UpdateProgress {
     last: Option<(String, Timestamp)>,
 }
 
-impl Progress {
+impl UpdateProgress {
     pub(super) fn look(&mut self, snapshot: &Snapshot) -> Option<Reason> {
         let told = snapshot.version().and_then(|version| version.holds("Progressing"));
         let (Some(told), Some(version)) = (told, snapshot.version()) else {
@@ -68,7 +68,7 @@ mod tests {
     #[test]
     fn an_update_stands_still_when_nothing_of_the_control_plane_moves() {
         let check = |edit: &dyn Fn(&mut Snapshot), expect: &[&str]| {
-            let mut progress = Progress::default();
+            let mut progress = UpdateProgress::default();
             let mut snapshot = moving("Working towards 4.17.9: 300 of 900 done, waiting on etcd");
             assert_eq!(progress.look(&snapshot), None);
             snapshot.now = at(30);

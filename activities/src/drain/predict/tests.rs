@@ -3,7 +3,7 @@ use windlass_cluster::testing::fixtures::{at, healthy};
 use windlass_cluster::views::Budget;
 
 use super::*;
-use crate::preflight::Look;
+use crate::preflight::OptionalRead;
 
 fn node(name: &str, cores: &str) -> Node {
     let mut node = (*healthy().nodes["worker-0"]).clone();
@@ -109,7 +109,7 @@ fn what_is_lost_or_down_is_named() {
     let affinity = json!([{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["worker-0"]}]}]);
     let volume = json!({"metadata": {"name": "pv-1"}, "spec": {"local": {"path": "/mnt/a"},
         "claimRef": {"namespace": "shop", "name": "data"}, "nodeAffinity": {"required": {"nodeSelectorTerms": affinity}}}});
-    tied.volumes = Look::Seen(vec![serde_json::from_value(volume).unwrap()]);
+    tied.volumes = OptionalRead::Seen(vec![serde_json::from_value(volume).unwrap()]);
     check(&tied, &["shop/cart-1 its volume is on this node: it is down until the node is back"]);
     let ending = |ends: &str| vec![pod("cart-1", &json!({"metadata": {"deletionTimestamp": ends}}))];
     check(&facts(ending("2026-03-01T11:58:00Z"), vec![]), &[]);
@@ -153,7 +153,7 @@ fn a_virtual_machine_holds_its_node_only_if_it_must_be_moved_and_cannot() {
         let machine = json!({"metadata": {"name": "db", "namespace": "shop"}, "spec": {"evictionStrategy": strategy},
             "status": {"nodeName": "worker-0", "conditions": [{"type": "LiveMigratable", "status": status}]}});
         let mut facts = facts(vec![pod("launcher", &launcher)], vec![budget("vm", 0, 1, 1, 1)]);
-        facts.virtual_machines = Look::Seen(vec![serde_json::from_value(machine).unwrap()]);
+        facts.virtual_machines = OptionalRead::Seen(vec![serde_json::from_value(machine).unwrap()]);
         facts
     };
     check(&with("LiveMigrate", "True"), &[]);

@@ -76,7 +76,7 @@ fn in_cloud() -> InCloud {
     }
 }
 
-fn ids(named: &[Named]) -> Vec<&str> {
+fn ids(named: &[CloudObjectRef]) -> Vec<&str> {
     named.iter().map(|one| one.id.as_str()).collect()
 }
 

@@ -3,8 +3,8 @@
 use semver::Version;
 use serde_json::Value;
 use windlass_cluster::views::{
-    ClusterNetwork, ClusterVersion, ConfigMap, DaemonSet, Infrastructure, MachineConfigPool, MutatingWebhooks, Namespace,
-    NetworkOperator, Node, NodeNetworkPolicy, NodeNetworkState, OvnConfig, SdnConfig, Served, ValidatingWebhooks, Webhook,
+    ApiResource, ClusterNetwork, ClusterVersion, ConfigMap, DaemonSet, Infrastructure, MachineConfigPool, MutatingWebhooks,
+    Namespace, NetworkOperator, Node, NodeNetworkPolicy, NodeNetworkState, OvnConfig, SdnConfig, ValidatingWebhooks, Webhook,
 };
 use windlass_cluster::{CallError, Cluster, Query};
 
@@ -79,7 +79,7 @@ impl NetworkFacts {
         let (all, unchecked) = (Query::default(), &mut self.unchecked);
         let objects = |api_version: &'static str, plural: &'static str| async move {
             let mut objects = Vec::new();
-            cluster.each_object(Served { api_version, plural }, None, |object| objects.push(object)).await.map(|()| objects)
+            cluster.each_object(ApiResource { api_version, plural }, None, |object| objects.push(object)).await.map(|()| objects)
         };
         let probed: Option<ConfigMap> = unchecked.note("the hosts' MTU", cluster.get(Some(PROBED_MTU.0), PROBED_MTU.1).await)?;
         self.probed_mtu = probed.and_then(|map| map.data.get("mtu")?.parse().ok());

@@ -6,13 +6,13 @@ use serde_json::{Value, json};
 use windlass_cluster::views::{HostRoute, NodeNetworkState, View as _};
 
 use super::facts::{items, text};
-use super::{ByWay, CheckMigration, NetworkFacts, patch_command};
+use super::{ByMode, CheckMigration, NetworkFacts, patch_command};
 use crate::network::NetworkPlugin;
 use crate::network::egress::named;
 use crate::network::machines::{default_interface, is_default};
 use crate::network::policies::taken_interfaces;
 
-pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByWay) {
+pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
     if asked.to != NetworkPlugin::OvnKubernetes {
         return;
     }

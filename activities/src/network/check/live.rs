@@ -4,7 +4,7 @@ use semver::Version;
 use windlass_cluster::views::{Conditions as _, View as _};
 
 use super::facts::{items, text};
-use super::{ByWay, CheckMigration, NetworkFacts};
+use super::{ByMode, CheckMigration, NetworkFacts};
 use crate::network::NetworkPlugin;
 use crate::network::egress::named;
 
@@ -41,7 +41,7 @@ pub(super) fn is_accepted(facts: &NetworkFacts, to: NetworkPlugin) -> bool {
     migration.mode == "Live" && migration.network_type == to.name()
 }
 
-pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByWay) {
+pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
     if let Some(release) = facts.release.as_ref().filter(|release| **release < FIRST_RELEASE) {
         found.live.blockers.push(format!(
             "the live migration needs {FIRST_RELEASE} or later, and the cluster runs {release}; update it first, or migrate offline"

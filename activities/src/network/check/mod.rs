@@ -75,12 +75,12 @@ pub struct MigrationReport {
     pub egress: Option<Egress>,
     /// What blocks one way only; absent for Kuryr, which has one way, and in reports of older builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ways: Option<Ways>,
+    pub ways: Option<ModeBlockers>,
 }
 
 /// The blockers that hold for one way to migrate and not for the other.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Ways {
+pub struct ModeBlockers {
     /// What blocks only the offline migration.
     pub offline: Vec<String>,
     /// What blocks only the limited live migration.
@@ -147,7 +147,7 @@ struct Objections {
 
 /// Both ways are always judged, so that a plan can compare them.
 #[derive(Default)]
-struct ByWay {
+struct ByMode {
     both: Objections,
     offline: Objections,
     live: Objections,
@@ -155,7 +155,7 @@ struct ByWay {
 
 impl CheckMigration {
     fn judge(&self, facts: &NetworkFacts) -> MigrationReport {
-        let mut found = ByWay::default();
+        let mut found = ByMode::default();
         let accepted = self.live && self.adopt && live::is_accepted(facts, self.to);
         if accepted {
             // The operator continues whatever is found here.
@@ -168,7 +168,7 @@ impl CheckMigration {
             }
             found.both.warnings.extend(facts.unchecked.warning());
         }
-        let ways = Ways { offline: found.offline.blockers.clone(), live: found.live.blockers.clone() };
+        let ways = ModeBlockers { offline: found.offline.blockers.clone(), live: found.live.blockers.clone() };
         let chosen = if self.live { found.live } else { found.offline };
         let mut pools: Vec<PoolState> = facts.pools.iter().map(PoolState::of).filter(|pool| pool.nodes > 0).collect();
         pools.sort_by(|a, b| a.name.cmp(&b.name));
@@ -185,7 +185,7 @@ impl CheckMigration {
         }
     }
 
-    fn egress(&self, facts: &NetworkFacts, found: &mut ByWay) {
+    fn egress(&self, facts: &NetworkFacts, found: &mut ByMode) {
         let features = self.features(facts);
         found.both.blockers.extend(facts.egress.blockers(features));
         found.offline.warnings.extend(facts.egress.early_removal(features));

@@ -1,8 +1,8 @@
 //! The new plugin's tunnels: MTU, port and encryption. Options are merged into what the operator's object already has.
 
-use super::{ByWay, CheckMigration, NetworkFacts};
+use super::{ByMode, CheckMigration, NetworkFacts};
 use crate::network::NetworkPlugin;
-use crate::network::machines::Packets;
+use crate::network::machines::HostMtus;
 use crate::network::settings::GENEVE_PORT;
 
 const VXLAN_PORT: u16 = 4789;
@@ -16,11 +16,11 @@ const LARGEST_MTU: u32 = 65536;
 const USUAL: [u32; 5] = [1500, 9000, 9001, 1460, 8896];
 const USUAL_ON_OPENSTACK: [u32; 4] = [1450, 1442, 8950, 8942];
 
-pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByWay) {
+pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
     let back = asked.to == NetworkPlugin::OpenShiftSdn;
     let now = facts.network.status.mtu;
     let sizes = Sizes {
-        hosts: Packets::of(&facts.states, overhead(asked.to, facts)),
+        hosts: HostMtus::of(&facts.states, overhead(asked.to, facts)),
         now,
         on_the_wire: now.saturating_add(overhead(asked.from, facts)),
         overhead: overhead(asked.to, facts),
@@ -55,7 +55,7 @@ fn overhead(plugin: NetworkPlugin, facts: &NetworkFacts) -> u32 {
 }
 
 struct Sizes {
-    hosts: Packets,
+    hosts: HostMtus,
     /// The pods' MTU; 0 if the cluster does not report it.
     now: u32,
     /// The largest packet between hosts today: a lower bound for their MTU.
@@ -71,7 +71,7 @@ impl Sizes {
         self.on_the_wire.saturating_sub(self.overhead)
     }
 
-    fn given(&self, mtu: u32, facts: &NetworkFacts, found: &mut ByWay) {
+    fn given(&self, mtu: u32, facts: &NetworkFacts, found: &mut ByMode) {
         let has_ipv6 = facts.network.spec.service_network.iter().any(|range| range.contains(':'));
         let least = if has_ipv6 { LEAST_MTU_IPV6 } else { LEAST_MTU };
         if !(least..=LARGEST_MTU).contains(&mtu) {
@@ -102,7 +102,7 @@ impl Sizes {
     }
 
     /// The operator derives the MTU from one host and ignores the old plugin's.
-    fn left_to_operator(&self, facts: &NetworkFacts, found: &mut ByWay) {
+    fn left_to_operator(&self, facts: &NetworkFacts, found: &mut ByMode) {
         let (now, equivalent) = (self.now, self.equivalent());
         let is_usual = USUAL.contains(&self.on_the_wire)
             || (facts.platform() == "OpenStack" && USUAL_ON_OPENSTACK.contains(&self.on_the_wire));
@@ -125,7 +125,7 @@ impl Sizes {
     }
 }
 
-fn ports(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByWay) {
+fn ports(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
     let back = asked.to == NetworkPlugin::OpenShiftSdn;
     let settings = &asked.settings;
     let for_ovn =

@@ -2,7 +2,7 @@
 
 use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, View as _};
 
-use super::{ByWay, CheckMigration, NetworkFacts, live};
+use super::{ByMode, CheckMigration, NetworkFacts, live};
 use crate::network::NetworkPlugin;
 use crate::network::live::ANNOTATION;
 use crate::update::release::Minor;
@@ -19,7 +19,7 @@ const LOGIN_NEEDS_PODS: &str = "the kubeconfig has a token from `oc login`, whic
                                 reboots, because the pods that check it have no network: the hosts could not be rebooted; use \
                                 the installer's auth/kubeconfig, or a service account's token";
 
-pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByWay) {
+pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
     found.both.blockers.extend(plugin(asked, facts));
     found.both.blockers.extend(release(asked, facts));
     earlier_migration(asked, facts, found);
@@ -62,7 +62,7 @@ fn release(asked: &CheckMigration, facts: &NetworkFacts) -> Option<String> {
     }
 }
 
-fn earlier_migration(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByWay) {
+fn earlier_migration(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
     if let Some(to) = live::requested(facts) {
         if !(asked.live && asked.adopt && to == asked.to.name()) {
             found.both.blockers.push(format!(

@@ -3,11 +3,11 @@
 use ipnet::IpNet;
 use serde_json::json;
 
-use super::{ByWay, CheckMigration, NetworkFacts, Objections, patch_command};
+use super::{ByMode, CheckMigration, NetworkFacts, Objections, patch_command};
 use crate::network::settings::ClusterRange;
 use crate::network::{NetworkPlugin, machines};
 
-pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByWay) {
+pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
     if let Err(unreadable) = judge(asked, facts, &mut found.both) {
         found.both.blockers.push(unreadable);
     }

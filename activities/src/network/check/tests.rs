@@ -1,6 +1,6 @@
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use windlass_cluster::testing::{Fault, Server};
+use windlass_cluster::testing::{FakeApiServer, Fault};
 
 use super::*;
 use crate::network::live::ANNOTATION;
@@ -76,7 +76,7 @@ fn a_healthy_cluster_is_quiet_in_both_ways_and_directions() {
         expect(&forward(input.clone()), &with_host("10.0.0.5", &json!({})), &[], &[]);
         expect(&back(input), &on_ovn(), &[], &[]);
     }
-    assert_eq!(offline().judge(&on_sdn()).ways, Some(Ways::default()));
+    assert_eq!(offline().judge(&on_sdn()).ways, Some(ModeBlockers::default()));
     assert_eq!(CheckMigration { from: NetworkPlugin::Kuryr, ..offline() }.judge(&on_sdn()).ways, None);
 }
 
@@ -86,7 +86,7 @@ fn the_login_and_the_annotation_block_only_the_offline_way() {
     facts.network.metadata.annotations = of(json!({ANNOTATION: ""}));
     expect(&offline(), &facts, &["network-type-migration-`", "token from `oc login`"], &[]);
     expect(&live(), &facts, &[], &[]);
-    assert_eq!(live().judge(&facts).ways, Some(Ways { offline: offline().judge(&facts).blockers, live: Vec::new() }));
+    assert_eq!(live().judge(&facts).ways, Some(ModeBlockers { offline: offline().judge(&facts).blockers, live: Vec::new() }));
     facts.release = "4.14.9".parse().ok();
     expect(&offline(), &facts, &["token from `oc login`"], &[]);
 }
@@ -304,7 +304,7 @@ fn a_live_migration_is_adopted_only_as_such() {
 
 #[tokio::test(start_paused = true)]
 async fn a_forbidden_read_is_a_warning_and_an_outage_is_an_error() {
-    let (server, mut facts) = (Server::healthy(), on_sdn());
+    let (server, mut facts) = (FakeApiServer::healthy(), on_sdn());
     let cluster = server.cluster().await;
     server.fail_next(&http::Method::GET, Fault::Code(403));
     facts.read_optional(&cluster, NetworkPlugin::OpenShiftSdn).await.unwrap();

@@ -7,7 +7,7 @@ use serde_json::Value;
 use windlass_cluster::views::{DaemonSet, LabelSelector, View, Webhook};
 
 use super::facts::{items, text};
-use super::{ByWay, CheckMigration, NetworkFacts};
+use super::{ByMode, CheckMigration, NetworkFacts};
 use crate::network::egress::named;
 
 /// The vendor's limit for a webhook's timeout during the migration, and the API's default.
@@ -22,7 +22,7 @@ const ROUTER_LABELS: [(&str, &str); 4] = [
     ("policy-group.network.openshift.io/host-network", ""),
 ];
 
-pub(super) fn check(_: &CheckMigration, facts: &NetworkFacts, found: &mut ByWay) {
+pub(super) fn check(_: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
     let line =
         |what: &str, names: &[&str], remedy: &str| (!names.is_empty()).then(|| format!("{what}: {}; {remedy}", named(names)));
     let hooks: Vec<&str> = facts.webhooks.iter().filter(|hook| holds_up(hook)).map(|hook| hook.name.as_str()).collect();

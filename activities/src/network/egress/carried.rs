@@ -26,7 +26,7 @@ pub struct AwaitEgress {
 
 /// What came over.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct EgressSeen {
+pub struct EgressObservation {
     /// What is not there, is there twice or differs, one line each, with what there was before.
     pub astray: Vec<String>,
 }
@@ -35,23 +35,23 @@ impl Activity for AwaitEgress {
     const NAME: ActivityName = ActivityName::new("await-egress");
     const EFFECT: Effect = Effect::Observe;
     type World = Cluster;
-    type Output = EgressSeen;
+    type Output = EgressObservation;
 
     fn summary(&self) -> String {
         format!("check that all egress IPs, egress firewalls and multicast were migrated to {}", self.plugin)
     }
 
-    fn assumed(&self) -> Option<EgressSeen> {
-        Some(EgressSeen { astray: Vec::new() })
+    fn assumed(&self) -> Option<EgressObservation> {
+        Some(EgressObservation { astray: Vec::new() })
     }
 
-    async fn run(self, cx: ActivityContext<Cluster>) -> Result<EgressSeen, ActivityError> {
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<EgressObservation, ActivityError> {
         let limit = Duration::from_secs(u64::from(self.minutes) * 60);
         let begun = cx.now();
         loop {
             let astray = EgressObjects::read(cx.world(), self.plugin).await?.astray(&self.expected);
             if astray.is_empty() || cx.now().since(begun) >= limit {
-                return Ok(EgressSeen { astray });
+                return Ok(EgressObservation { astray });
             }
             cx.progress(format!("not everything has been migrated yet: {}", astray.join("; ")));
             cx.sleep(PAUSE).await;

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
-pub use carried::{AwaitEgress, EgressSeen};
+pub use carried::{AwaitEgress, EgressObservation};
 
 use windlass_cluster::text::hex;
 use windlass_cluster::views::{EgressRule, EgressRules};
@@ -27,10 +27,10 @@ pub(super) use ovn::{ranges_unknown, stalls_live_rollback};
 pub(super) use sdn::egress_routers;
 
 /// A firewall may have thousands of rules, and a record of the journal 4 MiB: so many are kept in words, the others as a digest.
-const MOST_RULES: usize = 50;
+const MAX_RULES: usize = 50;
 
 /// How many namespaces or nodes a line names.
-const NAMED: usize = 6;
+const MAX_LISTED: usize = 6;
 
 /// Lets a node of OpenShift SDN host egress IPs.
 const ASSIGN_RANGE: &str = r#"`oc patch hostsubnet NODE --type=merge -p '{"egressCIDRs":["CIDR"]}'`"#;
@@ -202,7 +202,7 @@ impl Egress {
     }
 
     /// How much it is: `3 egress IPs, 1 egress firewall, multicast in 2 namespaces`.
-    pub fn in_words(&self) -> String {
+    pub fn describe(&self) -> String {
         let of = |number: usize, what: &str| (number > 0).then(|| count(number, what));
         let multicast = of(self.multicast.len(), "namespace").map(|namespaces| format!("multicast in {namespaces}"));
         let ips = of(self.ips.values().map(Vec::len).sum(), "egress IP");
@@ -213,15 +213,15 @@ impl Egress {
     /// What of it is not there by now, is there twice or differs: one line each, with all that is needed to make it again.
     pub(super) fn astray(&self, now: &Self) -> Vec<String> {
         let of = |namespace: &String| now.ips.get(namespace).map(Vec::as_slice).unwrap_or_default();
-        let ips = self.ips.iter().filter_map(|(namespace, was)| ips_astray(namespace, was, of(namespace)));
+        let ips = self.ips.iter().filter_map(|(namespace, was)| ip_mismatches(namespace, was, of(namespace)));
         let of = |namespace: &String| now.firewalls.get(namespace).map(Vec::as_slice).unwrap_or_default();
-        let firewalls = self.firewalls.iter().filter_map(|(namespace, was)| firewall_astray(namespace, was, of(namespace)));
+        let firewalls = self.firewalls.iter().filter_map(|(namespace, was)| firewall_mismatch(namespace, was, of(namespace)));
         let multicast = self.multicast.difference(&now.multicast).map(|namespace| format!("{namespace} no longer has multicast"));
         ips.chain(firewalls).chain(multicast).collect()
     }
 }
 
-fn ips_astray(namespace: &str, was: &[String], now: &[String]) -> Option<String> {
+fn ip_mismatches(namespace: &str, was: &[String], now: &[String]) -> Option<String> {
     let (mut before, mut after) = (was.to_vec(), now.to_vec());
     before.sort();
     after.sort();
@@ -238,21 +238,21 @@ fn ips_astray(namespace: &str, was: &[String], now: &[String]) -> Option<String>
     Some(format!("{namespace} has the egress IPs {all}{twice}; it had {had}"))
 }
 
-fn firewall_astray(namespace: &str, was: &[Vec<String>], now: &[Vec<String>]) -> Option<String> {
-    let in_words = |firewalls: &[Vec<String>]| firewalls.iter().map(|rules| rules.join(", ")).collect::<Vec<_>>().join("; and ");
-    let had = in_words(was);
+fn firewall_mismatch(namespace: &str, was: &[Vec<String>], now: &[Vec<String>]) -> Option<String> {
+    let describe = |firewalls: &[Vec<String>]| firewalls.iter().map(|rules| rules.join(", ")).collect::<Vec<_>>().join("; and ");
+    let had = describe(was);
     match now {
         now if now == was => None,
         [] => Some(format!("{namespace} no longer has an egress firewall; it had: {had}")),
-        [_] => Some(format!("{namespace} has another egress firewall: {}; it had: {had}", in_words(now))),
-        _ => Some(format!("{namespace} has {} egress firewalls: {}; it had: {had}", now.len(), in_words(now))),
+        [_] => Some(format!("{namespace} has another egress firewall: {}; it had: {had}", describe(now))),
+        _ => Some(format!("{namespace} has {} egress firewalls: {}; it had: {had}", now.len(), describe(now))),
     }
 }
 
 /// The rules of a firewall in words, in their order.
-fn in_words(rules: &EgressRules) -> Vec<String> {
-    let mut lines: Vec<String> = rules.egress.iter().map(rule_in_words).collect();
-    let more = lines.split_off(lines.len().min(MOST_RULES));
+fn describe(rules: &EgressRules) -> Vec<String> {
+    let mut lines: Vec<String> = rules.egress.iter().map(describe_rule).collect();
+    let more = lines.split_off(lines.len().min(MAX_RULES));
     if !more.is_empty() {
         let digest = hex(&digest(&SHA256, more.join("\n").as_bytes()));
         lines.push(format!("and {} more (sha256 {})", more.len(), &digest[..16]));
@@ -260,7 +260,7 @@ fn in_words(rules: &EgressRules) -> Vec<String> {
     lines
 }
 
-fn rule_in_words(rule: &EgressRule) -> String {
+fn describe_rule(rule: &EgressRule) -> String {
     let to = &rule.to;
     let nodes = to.node_selector.iter().map(|selector| {
         let labels = selector.match_labels.iter().map(|(key, value)| format!("{key}={value}"));
@@ -276,7 +276,7 @@ fn rule_in_words(rule: &EgressRule) -> String {
 
 /// The first few by name.
 pub(super) fn named<T: std::fmt::Display>(names: &[T]) -> String {
-    list::and_more(names, NAMED)
+    list::and_more(names, MAX_LISTED)
 }
 
 #[cfg(test)]

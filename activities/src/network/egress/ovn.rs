@@ -3,7 +3,7 @@
 use windlass_cluster::views::{EgressFirewall, EgressIp, LabelSelector, Namespace, Node, View};
 use windlass_cluster::{CallError, Cluster, Query};
 
-use super::{ASSIGN_RANGE, Egress, in_words, named};
+use super::{ASSIGN_RANGE, Egress, describe, named};
 use crate::network::settings::Features;
 
 /// Its kinds.
@@ -84,7 +84,7 @@ impl OvnEgress {
         }
         for firewall in &self.firewalls {
             let of_namespace = egress.firewalls.entry(firewall.namespace_name().to_owned()).or_default();
-            of_namespace.push(in_words(&firewall.spec));
+            of_namespace.push(describe(&firewall.spec));
         }
         egress
     }

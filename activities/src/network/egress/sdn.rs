@@ -7,7 +7,7 @@ use ipnet::IpNet;
 use windlass_cluster::views::{EgressNetworkPolicy, HostSubnet, NetNamespace, Pod, View};
 use windlass_cluster::{CallError, Cluster, Query};
 
-use super::{Egress, in_words, named};
+use super::{Egress, describe, named};
 use crate::network::NetworkPlugin;
 use crate::network::settings::Features;
 
@@ -57,7 +57,7 @@ impl SdnEgress {
         let firewalls = self
             .by_namespace()
             .into_iter()
-            .map(|(namespace, policies)| (namespace.to_owned(), policies.iter().map(|policy| in_words(&policy.spec)).collect()));
+            .map(|(namespace, policies)| (namespace.to_owned(), policies.iter().map(|policy| describe(&policy.spec)).collect()));
         Egress {
             ips: with_ips.map(|namespace| (namespace.name().to_owned(), namespace.egress_ips.clone())).collect(),
             firewalls: firewalls.collect(),

@@ -58,7 +58,7 @@ fn both_plugins_say_the_same_in_the_same_words() {
         "firewalls": {"mail": [["Allow smtp.example.com", "Deny 0.0.0.0/0"]]}}));
     assert_eq!(before.egress(), Some(expected.clone()));
     assert_eq!(after.egress(), Some(expected.clone()));
-    assert_eq!(expected.in_words(), "2 egress IPs, 1 egress firewall, multicast in 1 namespace");
+    assert_eq!(expected.describe(), "2 egress IPs, 1 egress firewall, multicast in 1 namespace");
     assert_eq!(EgressObjects::None.egress(), None);
 }
 
@@ -154,13 +154,13 @@ fn what_openshift_sdn_can_not_have_is_told() {
 #[test]
 fn of_many_rules_the_last_ones_count_too() {
     let rules = |last: &str| -> EgressRules {
-        let names = (0..=MOST_RULES).map(|number| format!("host-{number}")).chain([last.to_owned()]);
+        let names = (0..=MAX_RULES).map(|number| format!("host-{number}")).chain([last.to_owned()]);
         let rules: Vec<Value> = names.map(|name| json!({"type": "Allow", "to": {"dnsName": name}})).collect();
         serde_json::from_value(json!({ "egress": rules })).unwrap()
     };
-    let (one, other) = (in_words(&rules("a")), in_words(&rules("b")));
-    assert_eq!((one.len(), one[..MOST_RULES] == other[..MOST_RULES]), (MOST_RULES + 1, true));
-    assert!(one[MOST_RULES].starts_with("and 2 more (sha256 ") && one != other, "{}", one[MOST_RULES]);
+    let (one, other) = (describe(&rules("a")), describe(&rules("b")));
+    assert_eq!((one.len(), one[..MAX_RULES] == other[..MAX_RULES]), (MAX_RULES + 1, true));
+    assert!(one[MAX_RULES].starts_with("and 2 more (sha256 ") && one != other, "{}", one[MAX_RULES]);
 }
 
 /// upstream: egress-ips-moved-early

@@ -5,17 +5,18 @@ use std::time::Duration;
 use windlass_engine::Timestamp;
 
 use super::super::reboot::{Boot, Boots};
-use super::picture::{Otherwise, Picture, Seen};
-use super::{Inferred, Step};
+use super::snapshot::{MigratingNode, MigrationSnapshot, OtherNetworkChange};
+use super::{Inferred, MigrationStep};
 
 /// The clocks of hosts and of the API server may differ by so much; a boot this near to the switch tells nothing.
 const SKEW: Duration = Duration::from_secs(60);
 
 /// Judges a picture.
-pub(super) fn decide(picture: &Picture) -> Inferred {
-    let fates = Fates::of(picture);
-    let boots = |seen: &[&Seen]| -> Vec<Boot> { seen.iter().map(|node| node.boot.clone()).collect() };
-    let (control_plane, workers): (Vec<&Seen>, Vec<&Seen>) = fates.left.iter().partition(|node| node.control_plane);
+pub(super) fn decide(picture: &MigrationSnapshot) -> Inferred {
+    let fates = RebootProgress::of(picture);
+    let boots = |seen: &[&MigratingNode]| -> Vec<Boot> { seen.iter().map(|node| node.boot.clone()).collect() };
+    let (control_plane, workers): (Vec<&MigratingNode>, Vec<&MigratingNode>) =
+        fates.left.iter().partition(|node| node.control_plane);
     let of = |rendered: bool| picture.pools.iter().filter(move |pool| pool.1 == rendered).map(|pool| pool.0.clone()).collect();
     let mut inferred = Inferred {
         step: None,
@@ -31,8 +32,8 @@ pub(super) fn decide(picture: &Picture) -> Inferred {
     match standing(picture, &fates) {
         Ok(step) => {
             inferred.step = Some(step);
-            (inferred.done, inferred.next) = in_words(picture, &fates, step);
-            if step == Step::Switched {
+            (inferred.done, inferred.next) = describe(picture, &fates, step);
+            if step == MigrationStep::Switched {
                 inferred.left = Boots { control_plane: boots(&control_plane), workers: boots(&workers) };
             }
         }
@@ -42,15 +43,15 @@ pub(super) fn decide(picture: &Picture) -> Inferred {
 }
 
 /// Which nodes have rebooted since the switch.
-struct Fates<'a> {
-    rebooted: Vec<&'a Seen>,
-    left: Vec<&'a Seen>,
+struct RebootProgress<'a> {
+    rebooted: Vec<&'a MigratingNode>,
+    left: Vec<&'a MigratingNode>,
     /// Those of which it can't be told, with the reason.
-    unknown: Vec<(&'a Seen, String)>,
+    unknown: Vec<(&'a MigratingNode, String)>,
 }
 
-impl<'a> Fates<'a> {
-    fn of(picture: &'a Picture) -> Self {
+impl<'a> RebootProgress<'a> {
+    fn of(picture: &'a MigrationSnapshot) -> Self {
         let mut fates = Self { rebooted: Vec::new(), left: Vec::new(), unknown: Vec::new() };
         for node in picture.nodes.iter().filter(|_| picture.applied == picture.to.name()) {
             match has_rebooted(picture, node) {
@@ -65,7 +66,7 @@ impl<'a> Fates<'a> {
 
 /// Whether a node runs since after the switch. A namespace may be older than the switch, daemons may be younger: what lies between is
 /// not told by either.
-fn has_rebooted(picture: &Picture, node: &Seen) -> Result<bool, String> {
+fn has_rebooted(picture: &MigrationSnapshot, node: &MigratingNode) -> Result<bool, String> {
     let is_way_back = picture.to.is_prepared_after_switch();
     // Its pool was unpaused, and reboots it right now.
     if is_way_back && node.is_updating && node.booted.is_err() {
@@ -92,15 +93,17 @@ fn between(first: Timestamp, last: Timestamp) -> String {
 }
 
 /// The step, or why nobody should go on from here.
-fn standing(picture: &Picture, fates: &Fates<'_>) -> Result<Step, Vec<String>> {
+fn standing(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Result<MigrationStep, Vec<String>> {
     let one = |line: String| Err(vec![line]);
     let (from, to) = (picture.from.name(), picture.to.name());
     match picture.otherwise {
-        Some(Otherwise::Live) => {
+        Some(OtherNetworkChange::Live) => {
             let workflow = picture.from.workflow();
             return one(format!("a live migration was requested; continue it with `windlass adopt-procedure {workflow} --live`"));
         }
-        Some(Otherwise::Mtu) => return one("a change of the MTU is in progress; finish it the way it was started".to_owned()),
+        Some(OtherNetworkChange::Mtu) => {
+            return one("a change of the MTU is in progress; finish it the way it was started".to_owned());
+        }
         None => {}
     }
     if let Some(refused) = &picture.refused {
@@ -123,7 +126,7 @@ fn standing(picture: &Picture, fates: &Fates<'_>) -> Result<Step, Vec<String>> {
     }
 }
 
-fn before_the_switch(picture: &Picture) -> Result<Step, Vec<String>> {
+fn before_the_switch(picture: &MigrationSnapshot) -> Result<MigrationStep, Vec<String>> {
     let one = |line: String| Err(vec![line]);
     let (from, to) = (picture.from.name(), picture.to.name());
     if picture.new_daemons.is_some() {
@@ -156,13 +159,13 @@ fn before_the_switch(picture: &Picture) -> Result<Step, Vec<String>> {
         ));
     }
     if picture.to.is_prepared_after_switch() {
-        return pools_paused(picture).map(|()| Step::Prepared);
+        return pools_paused(picture).map(|()| MigrationStep::Prepared);
     }
     let all = prepared == picture.nodes.len() && picture.accepted == to;
-    Ok(if all { Step::Prepared } else { Step::Preparing })
+    Ok(if all { MigrationStep::Prepared } else { MigrationStep::Preparing })
 }
 
-fn after_the_switch(picture: &Picture, fates: &Fates<'_>) -> Result<Step, Vec<String>> {
+fn after_the_switch(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Result<MigrationStep, Vec<String>> {
     let one = |line: String| Err(vec![line]);
     let to = picture.to.name();
     if picture.wished != picture.applied {
@@ -179,10 +182,10 @@ fn after_the_switch(picture: &Picture, fates: &Fates<'_>) -> Result<Step, Vec<St
         );
     }
     if picture.is_clean() && picture.unwell.is_empty() {
-        return Ok(if pools_are_left(picture) { Step::CleanedInPart } else { Step::Done });
+        return Ok(if pools_are_left(picture) { MigrationStep::CleanedInPart } else { MigrationStep::Done });
     }
     if !fates.unknown.is_empty() {
-        let look = |(node, why): &(&Seen, String)| {
+        let look = |(node, why): &(&MigratingNode, String)| {
             let name = &node.boot.node;
             format!(
                 "can't tell whether {name} has rebooted since the switch: {why}; check with `oc debug node/{name} -- chroot \
@@ -200,7 +203,7 @@ fn after_the_switch(picture: &Picture, fates: &Fates<'_>) -> Result<Step, Vec<St
         ));
     }
     if picture.to.is_prepared_after_switch() && !fates.left.is_empty() {
-        return pools_paused(picture).map(|()| Step::Switched);
+        return pools_paused(picture).map(|()| MigrationStep::Switched);
     }
     let lost: Vec<String> =
         fates.left.iter().filter_map(|node| node.unprepared.as_ref()).map(|why| without_network(why)).collect();
@@ -208,10 +211,10 @@ fn after_the_switch(picture: &Picture, fates: &Fates<'_>) -> Result<Step, Vec<St
         return Err(lost);
     }
     Ok(match (picture.asked.is_empty(), fates.left.is_empty()) {
-        (false, false) => Step::Switched,
-        (false, true) => Step::Rebooted,
-        (true, _) if picture.is_clean() && !pools_are_left(picture) => Step::Done,
-        (true, _) => Step::CleanedInPart,
+        (false, false) => MigrationStep::Switched,
+        (false, true) => MigrationStep::Rebooted,
+        (true, _) if picture.is_clean() && !pools_are_left(picture) => MigrationStep::Done,
+        (true, _) => MigrationStep::CleanedInPart,
     })
 }
 
@@ -223,7 +226,7 @@ fn without_network(why: &str) -> String {
 }
 
 /// On the way back, pools must be paused from the request until every node has rebooted.
-fn pools_paused(picture: &Picture) -> Result<(), Vec<String>> {
+fn pools_paused(picture: &MigrationSnapshot) -> Result<(), Vec<String>> {
     let running = picture.pools.iter().filter(|(pool, _)| !pool.paused).map(|(pool, _)| {
         format!(
             "pool {0} is not paused, and must not update its nodes until all have rebooted after the switch; pause it now with \
@@ -236,11 +239,11 @@ fn pools_paused(picture: &Picture) -> Result<(), Vec<String>> {
 }
 
 /// Whether the way back still has its pools to roll out.
-fn pools_are_left(picture: &Picture) -> bool {
+fn pools_are_left(picture: &MigrationSnapshot) -> bool {
     picture.to.is_prepared_after_switch() && picture.nodes.iter().any(|node| node.unprepared.is_some())
 }
 
-fn evidence(picture: &Picture, fates: &Fates<'_>) -> Vec<String> {
+fn evidence(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Vec<String> {
     let or_none = |text: &str| if text.is_empty() { "none".to_owned() } else { text.to_owned() };
     let there = |is: bool| if is { "there" } else { "not there" };
     let mut lines = vec![
@@ -274,7 +277,7 @@ fn evidence(picture: &Picture, fates: &Fates<'_>) -> Vec<String> {
     let (namespace, daemons) = (since(picture.new_namespace), since(picture.new_daemons));
     lines.push(format!("namespace {}: {namespace}, its daemons {daemons}", picture.to.namespace()));
     if picture.applied == picture.to.name() {
-        let since = |node: &Seen| node.booted.as_ref().map_or_else(Clone::clone, ToString::to_string);
+        let since = |node: &MigratingNode| node.booted.as_ref().map_or_else(Clone::clone, ToString::to_string);
         lines.extend(fates.rebooted.iter().map(|node| format!("{} booted at {}, after the switch", node.boot.node, since(node))));
         lines.extend(fates.left.iter().map(|node| format!("{} booted at {}, before the switch", node.boot.node, since(node))));
     }
@@ -284,7 +287,7 @@ fn evidence(picture: &Picture, fates: &Fates<'_>) -> Vec<String> {
 }
 
 /// What is done and not made again, and what would be done next.
-fn in_words(picture: &Picture, fates: &Fates<'_>, step: Step) -> (Vec<String>, Vec<String>) {
+fn describe(picture: &MigrationSnapshot, fates: &RebootProgress<'_>, step: MigrationStep) -> (Vec<String>, Vec<String>) {
     let (from, to, count) = (picture.from, picture.to, picture.nodes.len());
     let asked = format!("asking for the migration to {to}");
     let prepared = if to.is_prepared_after_switch() {
@@ -300,9 +303,9 @@ fn in_words(picture: &Picture, fates: &Fates<'_>, step: Step) -> (Vec<String>, V
     let reboot = format!("reboot each of the {count} nodes once");
     let wait = "wait until every pool has rolled out, and verify that every node is prepared".to_owned();
     match step {
-        Step::Preparing => (vec![asked], vec![wait, switch, reboot, clean]),
-        Step::Prepared => (vec![asked, prepared], vec![switch, reboot, clean]),
-        Step::Switched => {
+        MigrationStep::Preparing => (vec![asked], vec![wait, switch, reboot, clean]),
+        MigrationStep::Prepared => (vec![asked, prepared], vec![switch, reboot, clean]),
+        MigrationStep::Switched => {
             let tell = format!("reboot {} once", names(&fates.left));
             let mut done = vec![asked, prepared, switched];
             if !fates.rebooted.is_empty() {
@@ -310,18 +313,18 @@ fn in_words(picture: &Picture, fates: &Fates<'_>, step: Step) -> (Vec<String>, V
             }
             (done, vec![tell, clean])
         }
-        Step::Rebooted => (vec![asked, prepared, switched, format!("the reboot of all {count} nodes")], vec![clean]),
-        Step::CleanedInPart => {
+        MigrationStep::Rebooted => (vec![asked, prepared, switched, format!("the reboot of all {count} nodes")], vec![clean]),
+        MigrationStep::CleanedInPart => {
             let settings = picture.old_settings.then(|| format!("remove the settings of {from}"));
             let namespace = picture.old_namespace.as_ref().map(|_| format!("delete namespace {}", from.namespace()));
             let done = vec![switched, format!("the reboot of all {count} nodes"), "ending the migration".to_owned()];
             (done, [pools, settings, namespace].into_iter().flatten().collect())
         }
-        Step::Done => (vec!["everything".to_owned()], vec!["wait until the cluster is healthy".to_owned()]),
+        MigrationStep::Done => (vec!["everything".to_owned()], vec!["wait until the cluster is healthy".to_owned()]),
     }
 }
 
-fn names(nodes: &[&Seen]) -> String {
+fn names(nodes: &[&MigratingNode]) -> String {
     nodes.iter().map(|node| node.boot.node.as_str()).collect::<Vec<_>>().join(", ")
 }
 

@@ -2,7 +2,7 @@
 //! where it can't be told.
 
 mod decide;
-mod picture;
+mod snapshot;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
@@ -27,7 +27,7 @@ pub struct InferStep {
 /// How far a migration has come.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Step {
+pub enum MigrationStep {
     /// It is asked for, and not every node is prepared.
     Preparing,
     /// Ready for the switch: every node is prepared, or on the way back every pool is paused.
@@ -47,7 +47,7 @@ pub enum Step {
 pub struct Inferred {
     /// How far it has come; none if that can't be told.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub step: Option<Step>,
+    pub step: Option<MigrationStep>,
     /// What was seen, one line each.
     pub evidence: Vec<String>,
     /// Why nobody should go on, and what to do instead, one line each.
@@ -91,7 +91,7 @@ impl Activity for InferStep {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Inferred, ActivityError> {
-        let picture = picture::take(&cx, self.from, self.to).await?;
+        let picture = snapshot::take(&cx, self.from, self.to).await?;
         Ok(decide::decide(&picture))
     }
 }

@@ -12,8 +12,8 @@ fn switch() -> Timestamp {
     Timestamp::from_micros(1_772_431_200_000_000)
 }
 
-fn node(name: &str, unprepared: Option<&str>, booted: Result<Timestamp, String>) -> Seen {
-    Seen {
+fn node(name: &str, unprepared: Option<&str>, booted: Result<Timestamp, String>) -> MigratingNode {
+    MigratingNode {
         boot: Boot {
             node: NodeName::new(name),
             boot_id: format!("boot-of-{name}"),
@@ -29,7 +29,7 @@ fn node(name: &str, unprepared: Option<&str>, booted: Result<Timestamp, String>)
 }
 
 /// OpenShift SDN, nothing begun.
-fn before() -> Picture {
+fn before() -> MigrationSnapshot {
     let pool = PoolState {
         name: PoolName::new("worker"),
         paused: false,
@@ -41,7 +41,7 @@ fn before() -> Picture {
         pause: None,
     };
     let not = Some("runs rendered-worker-1");
-    Picture {
+    MigrationSnapshot {
         from: NetworkPlugin::OpenShiftSdn,
         to: NetworkPlugin::OvnKubernetes,
         wished: SDN.to_owned(),
@@ -61,7 +61,7 @@ fn before() -> Picture {
     }
 }
 
-fn prepared() -> Picture {
+fn prepared() -> MigrationSnapshot {
     let mut picture = before();
     (picture.asked, picture.accepted) = (OVN.to_owned(), OVN.to_owned());
     picture.pools[0].1 = true;
@@ -72,7 +72,7 @@ fn prepared() -> Picture {
 }
 
 /// Switched; the nodes run since this long after it.
-fn switched(seconds: [i64; 2]) -> Picture {
+fn switched(seconds: [i64; 2]) -> MigrationSnapshot {
     let mut picture = prepared();
     (picture.wished, picture.applied) = (OVN.to_owned(), OVN.to_owned());
     (picture.old_daemons, picture.new_namespace, picture.new_daemons) = (false, Some(switch()), Some(switch()));
@@ -82,7 +82,7 @@ fn switched(seconds: [i64; 2]) -> Picture {
     picture
 }
 
-fn ended(seconds: [i64; 2]) -> Picture {
+fn ended(seconds: [i64; 2]) -> MigrationSnapshot {
     let mut picture = switched(seconds);
     (picture.asked, picture.accepted) = (String::new(), String::new());
     picture
@@ -90,7 +90,7 @@ fn ended(seconds: [i64; 2]) -> Picture {
 
 #[test]
 fn each_step_is_known_by_what_the_cluster_shows() {
-    let check = |picture: Picture, edit: &dyn Fn(&mut Picture), step: Step, left: &[&str]| {
+    let check = |picture: MigrationSnapshot, edit: &dyn Fn(&mut MigrationSnapshot), step: MigrationStep, left: &[&str]| {
         let mut picture = picture;
         edit(&mut picture);
         let found = decide(&picture);
@@ -99,23 +99,23 @@ fn each_step_is_known_by_what_the_cluster_shows() {
         assert_eq!(names, left);
         assert!(!found.evidence.is_empty() && !found.done.is_empty() && !found.next.is_empty(), "{found:?}");
     };
-    check(prepared(), &|_| {}, Step::Prepared, &[]);
-    check(prepared(), &|picture| picture.accepted = String::new(), Step::Preparing, &[]);
-    check(prepared(), &|picture| picture.nodes[1].unprepared = Some("behind".to_owned()), Step::Preparing, &[]);
-    check(switched([-900, -900]), &|_| {}, Step::Switched, &["worker-0", "master-0"]);
-    check(switched([-900, 300]), &|_| {}, Step::Switched, &["master-0"]);
-    check(switched([300, 300]), &|_| {}, Step::Rebooted, &[]);
-    check(ended([300, 300]), &|_| {}, Step::CleanedInPart, &[]);
-    check(ended([300, 300]), &|picture| picture.old_settings = false, Step::CleanedInPart, &[]);
-    let cleaned = |picture: &mut Picture| (picture.old_settings, picture.old_namespace) = (false, None);
-    check(ended([300, 300]), &cleaned, Step::Done, &[]);
+    check(prepared(), &|_| {}, MigrationStep::Prepared, &[]);
+    check(prepared(), &|picture| picture.accepted = String::new(), MigrationStep::Preparing, &[]);
+    check(prepared(), &|picture| picture.nodes[1].unprepared = Some("behind".to_owned()), MigrationStep::Preparing, &[]);
+    check(switched([-900, -900]), &|_| {}, MigrationStep::Switched, &["worker-0", "master-0"]);
+    check(switched([-900, 300]), &|_| {}, MigrationStep::Switched, &["master-0"]);
+    check(switched([300, 300]), &|_| {}, MigrationStep::Rebooted, &[]);
+    check(ended([300, 300]), &|_| {}, MigrationStep::CleanedInPart, &[]);
+    check(ended([300, 300]), &|picture| picture.old_settings = false, MigrationStep::CleanedInPart, &[]);
+    let cleaned = |picture: &mut MigrationSnapshot| (picture.old_settings, picture.old_namespace) = (false, None);
+    check(ended([300, 300]), &cleaned, MigrationStep::Done, &[]);
     // A cluster that has had OVN-Kubernetes from its first day: nobody has to know since when its hosts run.
-    check(ended([-900, -900]), &cleaned, Step::Done, &[]);
+    check(ended([-900, -900]), &cleaned, MigrationStep::Done, &[]);
 }
 
 #[test]
 fn what_is_mixed_or_contradicts_itself_is_refused_with_what_to_do() {
-    let check = |picture: Picture, edit: &dyn Fn(&mut Picture), parts: &[&str]| {
+    let check = |picture: MigrationSnapshot, edit: &dyn Fn(&mut MigrationSnapshot), parts: &[&str]| {
         let mut picture = picture;
         edit(&mut picture);
         let found = decide(&picture);
@@ -125,15 +125,20 @@ fn what_is_mixed_or_contradicts_itself_is_refused_with_what_to_do() {
             assert!(said.contains(part), "{said}");
         }
     };
-    let set = |field: fn(&mut Picture) -> &mut String, text: &'static str| {
-        move |picture: &mut Picture| *field(picture) = text.to_owned()
+    let set = |field: fn(&mut MigrationSnapshot) -> &mut String, text: &'static str| {
+        move |picture: &mut MigrationSnapshot| *field(picture) = text.to_owned()
     };
     check(before(), &|_| {}, &["no migration to OVNKubernetes has started yet", "windlass start sdn-to-ovn"]);
     check(before(), &|picture| picture.nodes[0].unprepared = None, &["1 of 2 nodes", "they are being rolled back", "oc get mcp"]);
     check(before(), &set(|picture| &mut picture.accepted, OVN), &["they are being rolled back"]);
     check(before(), &|picture| picture.nodes.clear(), &["no nodes"]);
-    check(prepared(), &|picture| picture.otherwise = Some(Otherwise::Live), &["windlass adopt-procedure sdn-to-ovn --live"]);
-    let refused = |picture: &mut Picture| picture.refused = Some("cannot change ServiceNetwork during migration.".to_owned());
+    check(
+        prepared(),
+        &|picture| picture.otherwise = Some(OtherNetworkChange::Live),
+        &["windlass adopt-procedure sdn-to-ovn --live"],
+    );
+    let refused =
+        |picture: &mut MigrationSnapshot| picture.refused = Some("cannot change ServiceNetwork during migration.".to_owned());
     check(prepared(), &refused, &["cannot change ServiceNetwork", "oc get clusteroperator network"]);
     check(prepared(), &set(|picture| &mut picture.asked, "Calico"), &["a migration to Calico was requested"]);
     check(prepared(), &set(|picture| &mut picture.applied, "Kuryr"), &["the cluster's network is Kuryr"]);
@@ -146,15 +151,15 @@ fn what_is_mixed_or_contradicts_itself_is_refused_with_what_to_do() {
     check(switched([300, 300]), &|picture| picture.new_daemons = None, &["has not applied its configuration yet"]);
     check(switched([30, 300]), &|_| {}, &["whether master-0 has rebooted", "too close to the switch", "oc debug node/master-0"]);
     check(switched([-30, 300]), &|_| {}, &["too close to the switch"]);
-    let hangs = |picture: &mut Picture| picture.nodes[1].booted = Err("it is not ready".to_owned());
+    let hangs = |picture: &mut MigrationSnapshot| picture.nodes[1].booted = Err("it is not ready".to_owned());
     check(switched([300, 300]), &hangs, &["can't tell whether worker-0 has rebooted since the switch: it is not ready"]);
     // A namespace that an earlier migration left: boots between it and the daemons tell nothing.
-    let old = |picture: &mut Picture| picture.new_namespace = Some(Timestamp::from_micros(1_770_000_000_000_000));
+    let old = |picture: &mut MigrationSnapshot| picture.new_namespace = Some(Timestamp::from_micros(1_770_000_000_000_000));
     check(switched([-900, 300]), &old, &["whether master-0 has rebooted", "some time between"]);
-    let bare = |picture: &mut Picture| picture.nodes[0].unprepared = Some("master-0 runs old".to_owned());
+    let bare = |picture: &mut MigrationSnapshot| picture.nodes[0].unprepared = Some("master-0 runs old".to_owned());
     check(switched([-900, 300]), &bare, &["master-0 runs old: it would come back from its reboot without a network"]);
     check(ended([-900, 300]), &|_| {}, &["the migration was ended, but master-0 have not rebooted", "shutdown -r +1"]);
-    let unwell = |picture: &mut Picture| {
+    let unwell = |picture: &mut MigrationSnapshot| {
         (picture.old_settings, picture.old_namespace) = (false, None);
         picture.unwell = vec!["ingress".to_owned()];
     };

@@ -17,7 +17,7 @@ use crate::condition::{Concern, Reason, Verdict, pool_rolled_out};
 use crate::network::rbac::READ_CONFIG;
 use crate::rbac::{CONFIG, Permission, WAIT, on};
 use crate::text::requests::ASSUMED;
-use crate::wait::{Wait, wait_for};
+use crate::wait::{WaitOptions, wait_for};
 
 /// A phase takes from minutes to days.
 const PAUSE: Duration = Duration::from_secs(20);
@@ -52,7 +52,7 @@ impl Activity for AwaitLivePhase {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NetworkApplied, ActivityError> {
         let (tell, told) = watch::channel(Reason::waiting(SUBJECT, "has not reported this phase yet"));
         // Never met: it reports progress, and gives up when the API server stays away.
-        let explain = Box::pin(wait_for(&cx, Wait::default(), |snapshot| why_not_yet(told.borrow().clone(), snapshot)));
+        let explain = Box::pin(wait_for(&cx, WaitOptions::default(), |snapshot| why_not_yet(told.borrow().clone(), snapshot)));
         tokio::select! {
             biased;
             reached = self.follow(&cx, &tell) => reached?,

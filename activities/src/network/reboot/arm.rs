@@ -4,21 +4,21 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
-use windlass_cluster::exec::Purpose;
+use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::hosts::HostAccess;
 use windlass_cluster::views::Node;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
 use super::Boot;
-use super::boots::Found;
+use super::boots::BootComparison;
 use super::daemon::{DAEMON, NAMESPACE};
-use super::host::Host;
+use super::host::RebootHost;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::network::rbac::EXEC_ON_HOSTS;
 use crate::rbac::Permission;
 
 /// A host whose time has come is told to reboot after so long, for the answer to be heard.
-const AT_ONCE: Duration = Duration::from_secs(10);
+const CONCURRENCY: Duration = Duration::from_secs(10);
 
 /// Tells a host to reboot at a time, by a transient unit that compares the boot id first: told again before, the unit is there already;
 /// told again after, the boot is another one.
@@ -87,27 +87,27 @@ impl Activity for ArmReboot {
         if boot_id != self.boot.boot_id {
             return Ok(RebootArmed::AlreadyRebooted { boot_id });
         }
-        let host = Host::reach(cluster, &self.boot, &self.way).await?;
-        if let Found::OtherBoot(boot_id) = host.identify().await? {
+        let host = RebootHost::reach(cluster, &self.boot, &self.way).await?;
+        if let BootComparison::OtherBoot(boot_id) = host.identify().await? {
             return Ok(RebootArmed::AlreadyRebooted { boot_id });
         }
-        let seconds = Duration::max(self.at.since(cluster.time()), AT_ONCE).as_secs();
+        let seconds = Duration::max(self.at.since(cluster.time()), CONCURRENCY).as_secs();
         let words = self.words(seconds);
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        let told = host.command(&words, Purpose::Act).await?;
-        if told.code == 0 {
+        let output = host.command(&words, CommandEffect::Write).await?;
+        if output.code == 0 {
             return Ok(RebootArmed::Armed);
         }
         let timer = format!("{}.timer", self.unit);
         let show = ["systemctl", "show", "--property=ActiveState", "--value", &timer];
-        let shown = host.command(&show, Purpose::Look).await?;
+        let shown = host.command(&show, CommandEffect::Read).await?;
         if String::from_utf8_lossy(&shown.stdout).trim() == "active" {
             return Ok(RebootArmed::AlreadyArmed);
         }
         let message = format!(
             "{} could not be rebooted: {}; check `{} systemctl list-timers`, then retry",
             self.boot.node,
-            told.in_words(),
+            output.describe(),
             host.shell()
         );
         Err(ActivityError::transient("not-armed", message))

@@ -99,7 +99,7 @@ impl ClusterActivity for ReadBoots {
 }
 
 /// What a host says of itself.
-pub(super) enum Found {
+pub(super) enum BootComparison {
     /// It is the one that is meant, in the boot that is to end.
     SameBoot,
     /// It is the one that is meant, in this boot already.

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use windlass_cluster::command::Ended;
-use windlass_cluster::exec::{Exec, Purpose};
+use windlass_cluster::command::CommandOutput;
+use windlass_cluster::exec::{CommandEffect, Exec};
 use windlass_cluster::views::{Pod, View as _};
 use windlass_cluster::{Cluster, NodeName, Query};
 use windlass_engine::ActivityError;
@@ -13,7 +13,7 @@ pub(super) const NAMESPACE: &str = "openshift-machine-config-operator";
 pub(super) const DAEMON: &str = "machine-config-daemon";
 
 const LIMIT: Duration = Duration::from_secs(60);
-const MOST_BYTES: u64 = 64 << 10;
+const MAX_BYTES: u64 = 64 << 10;
 
 /// The daemon's pod on one node.
 pub(in crate::network) struct Daemon<'a> {
@@ -37,10 +37,14 @@ impl<'a> Daemon<'a> {
         Ok(Self { cluster, pod })
     }
 
-    pub(in crate::network) async fn command(&self, words: &[&str], purpose: Purpose) -> Result<Ended, ActivityError> {
+    pub(in crate::network) async fn command(
+        &self,
+        words: &[&str],
+        effect: CommandEffect,
+    ) -> Result<CommandOutput, ActivityError> {
         let words = [&["chroot", "/rootfs"], words].concat();
         let (namespace, pod, container) = (NAMESPACE, self.pod.as_str(), DAEMON);
-        let exec = Exec { namespace, pod, container, words: &words, purpose, limit: LIMIT, most_bytes: MOST_BYTES };
+        let exec = Exec { namespace, pod, container, words: &words, effect, limit: LIMIT, max_bytes: MAX_BYTES };
         Ok(self.cluster.exec(&exec).await?)
     }
 

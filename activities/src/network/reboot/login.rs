@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::command::tail;
 use windlass_cluster::hosts::ssh::Ssh;
 use windlass_cluster::views::Node;
-use windlass_cluster::{Cluster, Failure, Query};
+use windlass_cluster::{CallFailure, Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::Boot;
@@ -86,14 +86,14 @@ impl CheckLogins {
             Ok(ssh) => ssh,
             Err(error) => return Some(error.message),
         };
-        let told = match ssh.read_file(BOOT_ID).await {
-            Ok(told) => told,
-            Err(failure) => return Some(in_words(&failure)),
+        let output = match ssh.read_file(BOOT_ID).await {
+            Ok(output) => output,
+            Err(failure) => return Some(describe(&failure)),
         };
-        if told.code != 0 {
-            return Some(tail(without_place(&told.in_words())).to_owned());
+        if output.code != 0 {
+            return Some(tail(without_place(&output.describe())).to_owned());
         }
-        let said = String::from_utf8_lossy(&told.stdout).trim().to_owned();
+        let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
         (said != boot.boot_id).then(|| "another host answers at its address: its boot ID differs".to_owned())
     }
 }
@@ -106,14 +106,14 @@ fn without_place(said: &str) -> &str {
     }
 }
 
-fn in_words(failure: &Failure) -> String {
+fn describe(failure: &CallFailure) -> String {
     match failure {
-        Failure::Answered { status, .. } => status.message.clone(),
-        Failure::TimedOut(limit) => format!("no answer within {} s", limit.as_secs()),
-        Failure::NotSent(cause)
-        | Failure::Lost(cause)
-        | Failure::NoCredentials(cause)
-        | Failure::Fenced(cause)
-        | Failure::Unreadable(cause) => cause.clone(),
+        CallFailure::Answered { status, .. } => status.message.clone(),
+        CallFailure::TimedOut(limit) => format!("no answer within {} s", limit.as_secs()),
+        CallFailure::NotSent(cause)
+        | CallFailure::Lost(cause)
+        | CallFailure::NoCredentials(cause)
+        | CallFailure::Fenced(cause)
+        | CallFailure::Unreadable(cause) => cause.clone(),
     }
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// How a host is told to reboot; histories that do not say it mean the daemon.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum RebootWay {
+pub enum RebootMethod {
     /// By a command in the pod that the machine-config daemon has on it.
     #[default]
     Daemon,
@@ -22,7 +22,7 @@ pub enum RebootWay {
     },
 }
 
-impl RebootWay {
+impl RebootMethod {
     /// Who logs in over `ssh` where nobody else is named: the user of the hosts' own system.
     pub const USER: &'static str = "core";
 

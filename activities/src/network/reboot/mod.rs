@@ -2,7 +2,7 @@
 //! has to reach it at that time any more. Or its cloud reboots it at once, and is asked what it did before it is told again.
 //!
 //! In the order of a migration: [`CheckLogins`] or [`CheckServers`], [`ReadBoots`], [`ArmReboot`] or [`ReadServers`] and [`RebootServer`],
-//! as the [`RebootWay`] is, [`AwaitReboots`].
+//! as the [`RebootMethod`] is, [`AwaitReboots`].
 
 mod arm;
 mod boots;
@@ -20,9 +20,9 @@ mod wait;
 pub use arm::{ArmReboot, RebootArmed};
 pub use boots::{Boot, Boots, ReadBoots};
 pub use login::{CheckLogins, Logins};
-pub use method::RebootWay;
+pub use method::RebootMethod;
 pub use nova::{RebootServer, ServerRebooted};
-pub use reachability::look_at_hosts;
+pub use reachability::describe_reachability;
 pub use servers::{CheckServers, HostServer, HostServers, ReadServers};
 pub use wait::{AwaitReboots, Rebooted};
 

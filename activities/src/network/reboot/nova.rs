@@ -7,12 +7,12 @@ use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_cluster::Cluster;
-use windlass_cluster::openstack::{CallFailed, Server};
+use windlass_cluster::openstack::{CloudError, Server};
 use windlass_cluster::views::Node;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck};
 
 use super::HostServer;
-use super::server_status::Seen;
+use super::server_status::ServerObservation;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
@@ -42,9 +42,9 @@ pub struct ServerRebooted {
 
 /// How a host stands to being told.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Standing {
+enum RebootState {
     /// It was told, or has rebooted; how that shows.
-    Told(String),
+    Requested(String),
     /// It was not, and can be.
     Idle(String),
     /// Something is done to its server, which takes no request meanwhile.
@@ -74,10 +74,10 @@ impl Activity for RebootServer {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ServerRebooted, ActivityError> {
         let (cluster, id) = (cx.world(), &self.host.id);
         match self.look(cluster).await? {
-            Standing::Told(evidence) => return Ok(ServerRebooted { evidence }),
-            Standing::Idle(_) => {}
-            Standing::Busy(seen) => return Err(ActivityError::transient("server-busy", seen)),
-            Standing::Off(seen) => {
+            RebootState::Requested(evidence) => return Ok(ServerRebooted { evidence }),
+            RebootState::Idle(_) => {}
+            RebootState::Busy(seen) => return Err(ActivityError::transient("server-busy", seen)),
+            RebootState::Off(seen) => {
                 let message = format!("{seen}; check `openstack server show {id}`, start the server, then retry");
                 return Err(ActivityError::permanent("server-off", message));
             }
@@ -85,11 +85,13 @@ impl Activity for RebootServer {
         let cloud = cluster.cloud(&self.cloud).await?;
         match cloud.change::<Server>(Method::POST, id.as_str(), "action", &soft()).await {
             Ok(_) => Ok(ServerRebooted { evidence: format!("cloud {} is rebooting server {id}", self.cloud) }),
-            Err(CallFailed::Conflict(said)) => match self.look(cluster).await? {
-                Standing::Told(evidence) => Ok(ServerRebooted { evidence }),
-                Standing::Idle(_) | Standing::Busy(_) | Standing::Off(_) => Err(ActivityError::transient("server-busy", said)),
+            Err(CloudError::Conflict(said)) => match self.look(cluster).await? {
+                RebootState::Requested(evidence) => Ok(ServerRebooted { evidence }),
+                RebootState::Idle(_) | RebootState::Busy(_) | RebootState::Off(_) => {
+                    Err(ActivityError::transient("server-busy", said))
+                }
             },
-            Err(CallFailed::Other(error)) => Err(error),
+            Err(CloudError::Other(error)) => Err(error),
         }
     }
 
@@ -98,12 +100,12 @@ impl Activity for RebootServer {
         loop {
             let is_over = cx.now() >= until;
             match self.look(cx.world()).await? {
-                Standing::Told(evidence) => {
+                RebootState::Requested(evidence) => {
                     return Ok(OutcomeCheck::Happened { output: ServerRebooted { evidence: evidence.clone() }, evidence });
                 }
-                Standing::Idle(seen) | Standing::Off(seen) if is_over => return Ok(OutcomeCheck::DidNotHappen(seen)),
-                Standing::Busy(seen) if is_over => return Ok(OutcomeCheck::CannotTell(seen)),
-                Standing::Idle(_) | Standing::Off(_) | Standing::Busy(_) => cx.sleep(PAUSE).await,
+                RebootState::Idle(seen) | RebootState::Off(seen) if is_over => return Ok(OutcomeCheck::DidNotHappen(seen)),
+                RebootState::Busy(seen) if is_over => return Ok(OutcomeCheck::CannotTell(seen)),
+                RebootState::Idle(_) | RebootState::Off(_) | RebootState::Busy(_) => cx.sleep(PAUSE).await,
             }
         }
     }
@@ -127,18 +129,22 @@ fn soft() -> Value {
 }
 
 impl RebootServer {
-    async fn look(&self, cluster: &Cluster) -> Result<Standing, ActivityError> {
+    async fn look(&self, cluster: &Cluster) -> Result<RebootState, ActivityError> {
         let node = cluster.get::<Node>(None, self.host.node.as_str());
-        let (seen, node) = futures::future::join(Seen::of(cluster, &self.cloud, &self.host.id), node).await;
+        let (seen, node) = futures::future::join(ServerObservation::of(cluster, &self.cloud, &self.host.id), node).await;
         // Once most of the control plane was told, the API is away, and what the cloud says must do.
         let boot_id = node.ok().flatten().map(|node| node.status.node_info.boot_id);
         self.judge(boot_id.as_deref(), seen)
     }
 
-    fn judge(&self, boot_id: Option<&str>, seen: Result<Option<Seen>, ActivityError>) -> Result<Standing, ActivityError> {
+    fn judge(
+        &self,
+        boot_id: Option<&str>,
+        seen: Result<Option<ServerObservation>, ActivityError>,
+    ) -> Result<RebootState, ActivityError> {
         let HostServer { node, id, reboots, .. } = &self.host;
         if let Some(now) = boot_id.filter(|now| !now.is_empty() && *now != self.host.boot_id) {
-            return Ok(Standing::Told(format!("{node} has rebooted, its boot ID is now {now}")));
+            return Ok(RebootState::Requested(format!("{node} has rebooted, its boot ID is now {now}")));
         }
         let Some(seen) = seen? else {
             let message = format!("cloud {} has no server {id}, which was {node}; nothing was changed", self.cloud);
@@ -146,7 +152,7 @@ impl RebootServer {
         };
         if let Some(reboot) = seen.reboots.iter().find(|reboot| !reboots.contains(&reboot.request_id)) {
             let (request, at) = (&reboot.request_id, &reboot.start_time);
-            return Ok(Standing::Told(format!(
+            return Ok(RebootState::Requested(format!(
                 "cloud {} has been rebooting server {id} since {at}, by request {request}",
                 self.cloud
             )));
@@ -154,9 +160,9 @@ impl RebootServer {
         let (status, task) = (&seen.server.status, &seen.server.task_state);
         let words = format!("cloud {} has no record of a new reboot of {node}, whose server {id} is {status}", self.cloud);
         Ok(match task.as_str() {
-            "" if status == "ACTIVE" => Standing::Idle(words),
-            "" if !seen.runs() => Standing::Off(words),
-            _ => Standing::Busy(format!("{words} and busy ({task})")),
+            "" if status == "ACTIVE" => RebootState::Idle(words),
+            "" if !seen.runs() => RebootState::Off(words),
+            _ => RebootState::Busy(format!("{words} and busy ({task})")),
         })
     }
 }
@@ -170,17 +176,17 @@ mod tests {
     fn only_a_new_request_or_another_boot_counts_as_told() {
         let host = HostServer { node: "a".into(), boot_id: "1".to_owned(), id: "s1".into(), reboots: vec!["old".to_owned()] };
         let reboot = RebootServer { cloud: "prod".to_owned(), host };
-        let check = |boot_id: Option<&str>, seen: Result<Option<Seen>, ActivityError>, expect: &str| {
+        let check = |boot_id: Option<&str>, seen: Result<Option<ServerObservation>, ActivityError>, expect: &str| {
             let found = match reboot.judge(boot_id, seen) {
-                Ok(Standing::Told(seen)) => format!("told: {seen}"),
-                Ok(Standing::Idle(_)) => "idle".to_owned(),
-                Ok(Standing::Busy(_)) => "busy".to_owned(),
-                Ok(Standing::Off(_)) => "off".to_owned(),
+                Ok(RebootState::Requested(seen)) => format!("told: {seen}"),
+                Ok(RebootState::Idle(_)) => "idle".to_owned(),
+                Ok(RebootState::Busy(_)) => "busy".to_owned(),
+                Ok(RebootState::Off(_)) => "off".to_owned(),
                 Err(error) => error.code,
             };
             assert_eq!(found, expect);
         };
-        let seen = |status: &str, task: &str, reboots: &[&str]| Ok(Some(Seen::new(status, task, reboots)));
+        let seen = |status: &str, task: &str, reboots: &[&str]| Ok(Some(ServerObservation::new(status, task, reboots)));
         let away = || Err(ActivityError::transient("unreachable", "no connection"));
         let by_request = "told: cloud prod has been rebooting server s1 since noon, by request new";
         check(Some("1"), seen("ACTIVE", "", &["old"]), "idle");

@@ -27,30 +27,30 @@ const LIMIT: Duration = Duration::from_secs(3);
 const CLOUD_LIMIT: Duration = Duration::from_secs(10);
 
 /// So many connections are tried at a time.
-const AT_ONCE: usize = 32;
+const CONCURRENCY: usize = 32;
 
 /// How many hosts are named in a line, and how many servers.
-const NAMED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// Which ports of a host answered.
-struct Look<'a> {
+struct HostReachability<'a> {
     boot: &'a Boot,
     ssh: bool,
     api: Option<bool>,
 }
 
 /// Says, for as long as the API server is away, which hosts answer.
-pub(super) async fn tell(cx: &ActivityContext<Cluster>, wait: &AwaitReboots, budget: Duration) -> Infallible {
-    let pictures = cx.world().snapshots();
+pub(super) async fn report_reachability(cx: &ActivityContext<Cluster>, wait: &AwaitReboots, budget: Duration) -> Infallible {
+    let snapshots = cx.world().snapshots();
     loop {
-        let api = pictures.borrow().api();
+        let api = snapshots.borrow().api();
         if let ApiState::Lost { since, error } = api {
             let cluster = cx.world();
             let ask = |address, port| cluster.port_is_open(address, port, LIMIT).map(Some).boxed();
             let (seen, servers) = futures::future::join(look(&ask, &wait.boots), servers(cluster, wait)).await;
             let seen = seen.unwrap_or_default();
             // It may be back by now.
-            if matches!(pictures.borrow().api(), ApiState::Lost { .. }) {
+            if matches!(snapshots.borrow().api(), ApiState::Lost { .. }) {
                 cx.progress(format!("{}{seen}{servers}; {error}", away(since, cx.now(), budget)));
             }
         }
@@ -65,26 +65,26 @@ fn away(since: Timestamp, now: Timestamp, budget: Duration) -> String {
 }
 
 /// Reports which hosts answer, without a connection to their cluster; `None` if the transport cannot tell.
-pub async fn look_at_hosts(external: &ExternalTransport, boots: &[Boot]) -> Option<String> {
+pub async fn describe_reachability(external: &ExternalTransport, boots: &[Boot]) -> Option<String> {
     look(&|address, port| external.port_is_open(address, port, LIMIT).boxed(), boots).await
 }
 
 /// Whether a port of a host takes a connection.
-type Ask<'a> = dyn Fn(IpAddr, u16) -> BoxFuture<'a, Option<bool>> + Sync + 'a;
+type PortCheck<'a> = dyn Fn(IpAddr, u16) -> BoxFuture<'a, Option<bool>> + Sync + 'a;
 
-async fn look<'a>(ask: &'a Ask<'a>, boots: &'a [Boot]) -> Option<String> {
+async fn look<'a>(ask: &'a PortCheck<'a>, boots: &'a [Boot]) -> Option<String> {
     let one = |boot: &'a Boot| {
         let address = *boot.addresses.first()?;
         let check = async move {
             let ssh = ask(address, SSH).await?;
             let api = if boot.control_plane { ask(address, API).await } else { None };
-            Some(Look { boot, ssh, api })
+            Some(HostReachability { boot, ssh, api })
         };
         Some(check.boxed())
     };
     let checks: Vec<_> = boots.iter().filter_map(one).collect();
-    let hosts: Vec<_> = futures::stream::iter(checks).buffered(AT_ONCE).collect().await;
-    Some(in_words(&hosts.into_iter().collect::<Option<Vec<_>>>()?))
+    let hosts: Vec<_> = futures::stream::iter(checks).buffered(CONCURRENCY).collect().await;
+    Some(describe(&hosts.into_iter().collect::<Option<Vec<_>>>()?))
 }
 
 /// What the cloud says of the hosts' servers, as the end of a line; nothing if no cloud is known.
@@ -109,10 +109,10 @@ fn of_servers(boots: &[Boot], servers: &[Server]) -> String {
     if others.is_empty() {
         return words;
     }
-    format!("{words}, {}", list::with_ellipsis(&others, NAMED))
+    format!("{words}, {}", list::with_ellipsis(&others, MAX_LISTED))
 }
 
-fn in_words(looks: &[Look<'_>]) -> String {
+fn describe(looks: &[HostReachability<'_>]) -> String {
     if looks.is_empty() {
         return "no host address is known".to_owned();
     }
@@ -128,7 +128,7 @@ fn in_words(looks: &[Look<'_>]) -> String {
     if silent.is_empty() {
         return words;
     }
-    format!("{words}; not answering: {}", list::with_ellipsis(&silent, NAMED))
+    format!("{words}; not answering: {}", list::with_ellipsis(&silent, MAX_LISTED))
 }
 
 #[cfg(test)]
@@ -149,9 +149,9 @@ mod tests {
         let check = |ssh: &[usize], api: &[usize], expect: &str| {
             let looks = boots.iter().enumerate().map(|(at, boot)| {
                 let api = boot.control_plane.then(|| api.contains(&at));
-                Look { boot, ssh: ssh.contains(&at), api }
+                HostReachability { boot, ssh: ssh.contains(&at), api }
             });
-            assert_eq!(in_words(&looks.collect::<Vec<_>>()), expect);
+            assert_eq!(describe(&looks.collect::<Vec<_>>()), expect);
         };
         check(&[0, 1, 4], &[0], "3 of 8 hosts answer on port 22, 1 of 3 on 6443; not answering: n2, n3, n5, n6, n7");
         check(&[0], &[], "1 of 8 hosts answer on port 22, 0 of 3 on 6443; not answering: n1, n2, n3, n4, n5, …");
@@ -184,7 +184,7 @@ mod tests {
     /// Seen to fail with: a port that nobody listens on said to answer.
     #[tokio::test]
     async fn a_port_answers_if_it_takes_a_connection() {
-        let cluster = testing::Server::healthy().cluster_with(ExternalTransport::default()).await;
+        let cluster = testing::FakeApiServer::healthy().cluster_with(ExternalTransport::default()).await;
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let at = listener.local_addr().unwrap();
         assert!(cluster.port_is_open(at.ip(), at.port(), LIMIT).await);

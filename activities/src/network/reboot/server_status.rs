@@ -7,14 +7,14 @@ use windlass_engine::ActivityError;
 
 /// What was done to a server, newest first; `os-instance-actions`.
 #[derive(Deserialize)]
-struct Actions {
+struct InstanceActions {
     #[serde(rename = "instanceActions")]
-    all: Vec<Action>,
+    all: Vec<InstanceAction>,
 }
 
 /// Something that was done to a server.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
-pub(super) struct Action {
+pub(super) struct InstanceAction {
     action: String,
     /// The request that it began with.
     pub(super) request_id: String,
@@ -25,13 +25,13 @@ pub(super) struct Action {
 
 /// A server, and its reboots.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct ServerObservation {
     pub(super) server: Server,
     /// The reboots that it was told, newest first.
-    pub(super) reboots: Vec<Action>,
+    pub(super) reboots: Vec<InstanceAction>,
 }
 
-impl Seen {
+impl ServerObservation {
     /// Reads both; `None` if the cloud has no such server.
     pub(super) async fn of(cluster: &Cluster, cloud: &str, id: &ServerId) -> Result<Option<Self>, ActivityError> {
         let cloud = cluster.cloud(cloud).await?;
@@ -40,7 +40,7 @@ impl Seen {
             Err(error) if error.code == "not-found" => return Ok(None),
             outcome => outcome?,
         };
-        let actions: Actions = serde_json::from_value(actions).map_err(|error| {
+        let actions: InstanceActions = serde_json::from_value(actions).map_err(|error| {
             ActivityError::permanent("unreadable", format!("the action log of server {id} can't be read: {error}"))
         })?;
         let reboots = actions.all.into_iter().filter(|action| action.action == "reboot").collect();
@@ -60,8 +60,11 @@ impl Seen {
 
     #[cfg(test)]
     pub(super) fn new(status: &str, task: &str, reboots: &[&str]) -> Self {
-        let reboot =
-            |id: &&str| Action { action: "reboot".to_owned(), request_id: (*id).to_owned(), start_time: "noon".to_owned() };
+        let reboot = |id: &&str| InstanceAction {
+            action: "reboot".to_owned(),
+            request_id: (*id).to_owned(),
+            start_time: "noon".to_owned(),
+        };
         let server = Server { status: status.to_owned(), task_state: task.to_owned(), ..Server::default() };
         Self { server, reboots: reboots.iter().map(reboot).collect() }
     }

@@ -7,13 +7,13 @@ use windlass_cluster::{Cluster, NodeName, Query, ServerId};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind};
 
 use super::login::by_cause;
-use super::server_status::Seen;
+use super::server_status::ServerObservation;
 use super::{Boot, Boots, Logins};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{Permission, on};
 
 /// So many servers are read at a time: a cloud's services answer a few dozen requests a second.
-const AT_ONCE: usize = 8;
+const CONCURRENCY: usize = 8;
 
 /// A host and its server, as they are before it is told to reboot.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -146,7 +146,7 @@ impl HostServer {
     async fn read(cluster: &Cluster, cloud: &str, boot: &Boot) -> Result<Self, ActivityError> {
         let off = |cause: String| ActivityError::permanent("no-server", cause);
         let id = boot.server.clone().ok_or_else(|| off("its spec.providerID is not an OpenStack server".to_owned()))?;
-        let seen = Seen::of(cluster, cloud, &id).await.map_err(|error| {
+        let seen = ServerObservation::of(cluster, cloud, &id).await.map_err(|error| {
             let message = error.message.replace(&format!("/{id}"), "");
             ActivityError { message: message.trim_end_matches("; fix that, then retry").to_owned(), ..error }
         })?;
@@ -163,7 +163,7 @@ impl HostServer {
 
 async fn read_all(cluster: &Cluster, cloud: &str, boots: impl Iterator<Item = &Boot>) -> Vec<Result<HostServer, ActivityError>> {
     let reads: Vec<_> = boots.map(|boot| HostServer::read(cluster, cloud, boot).boxed()).collect();
-    futures::stream::iter(reads).buffered(AT_ONCE).collect().await
+    futures::stream::iter(reads).buffered(CONCURRENCY).collect().await
 }
 
 /// Which hosts could not be told, one line for each cause.

@@ -1,26 +1,26 @@
 //! A host by way of its address, over the system's `ssh`.
 
-use windlass_cluster::command::Ended;
-use windlass_cluster::exec::Purpose;
+use windlass_cluster::command::CommandOutput;
+use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::hosts::ssh::Ssh;
 use windlass_cluster::views::{Node, View as _};
 use windlass_cluster::{Cluster, Query};
 use windlass_engine::ActivityError;
 
 use super::Boot;
-use super::boots::Found;
+use super::boots::BootComparison;
 
 /// Which boot a host is in, by its kernel: no other host was ever in it.
 pub(super) const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
 /// A host that somebody may log in to.
-pub(super) struct Login<'a> {
+pub(super) struct SshHost<'a> {
     cluster: &'a Cluster,
     boot: &'a Boot,
     ssh: Ssh<'a>,
 }
 
-impl<'a> Login<'a> {
+impl<'a> SshHost<'a> {
     pub(super) fn to(cluster: &'a Cluster, boot: &'a Boot, user: &'a str) -> Result<Self, ActivityError> {
         let nowhere = || {
             let message = format!("node {} has no address to log in to; nothing was changed", boot.node);
@@ -30,8 +30,8 @@ impl<'a> Login<'a> {
         Ok(Self { cluster, boot, ssh: Ssh::new(cluster, address, user)? })
     }
 
-    pub(super) async fn command(&self, words: &[&str], purpose: Purpose) -> Result<Ended, ActivityError> {
-        self.ssh.command(words, purpose).await
+    pub(super) async fn command(&self, words: &[&str], effect: CommandEffect) -> Result<CommandOutput, ActivityError> {
+        self.ssh.command(words, effect).await
     }
 
     pub(super) fn shell(&self) -> String {
@@ -39,25 +39,25 @@ impl<'a> Login<'a> {
     }
 
     /// Asks the host which boot it is in; a boot that is not the journaled one is looked for among the nodes.
-    pub(super) async fn identify(&self) -> Result<Found, ActivityError> {
-        let told = self.command(&["cat", BOOT_ID], Purpose::Look).await?;
-        let said = String::from_utf8_lossy(&told.stdout).trim().to_owned();
-        if told.code != 0 || said.is_empty() {
-            let message = format!("{} does not report its boot ID: {}", self.ssh.place(), told.in_words());
+    pub(super) async fn identify(&self) -> Result<BootComparison, ActivityError> {
+        let output = self.command(&["cat", BOOT_ID], CommandEffect::Read).await?;
+        let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+        if output.code != 0 || said.is_empty() {
+            let message = format!("{} does not report its boot ID: {}", self.ssh.place(), output.describe());
             return Err(ActivityError::transient("no-boot-id", message));
         }
         if said == self.boot.boot_id {
-            return Ok(Found::SameBoot);
+            return Ok(BootComparison::SameBoot);
         }
         judge(&said, self.boot, &self.ssh.place(), &self.cluster.list(&Query::default()).await?)
     }
 }
 
 /// What it means that the host behind an address is in another boot than the node was.
-fn judge(said: &str, boot: &Boot, place: &str, nodes: &[Node]) -> Result<Found, ActivityError> {
+fn judge(said: &str, boot: &Boot, place: &str, nodes: &[Node]) -> Result<BootComparison, ActivityError> {
     let owner = nodes.iter().find(|node| node.status.node_info.boot_id == said).map(Node::name);
     match owner {
-        Some(name) if name == boot.node.as_str() => Ok(Found::OtherBoot(said.to_owned())),
+        Some(name) if name == boot.node.as_str() => Ok(BootComparison::OtherBoot(said.to_owned())),
         Some(other) => {
             let message = format!(
                 "{place} is not {}: its boot ID is {said}, and that is {other}; nothing was changed; fix the address or the ssh \
@@ -95,7 +95,7 @@ mod tests {
         let boot = Boot { node: "a".into(), boot_id: "1".to_owned(), addresses: Vec::new(), control_plane: false, server: None };
         let nodes = [node("a", "2"), node("b", "3")];
         let check = |said: &str| judge(said, &boot, "core@10.0.0.5", &nodes);
-        assert!(matches!(check("2"), Ok(Found::OtherBoot(boot)) if boot == "2"));
+        assert!(matches!(check("2"), Ok(BootComparison::OtherBoot(boot)) if boot == "2"));
         let code = |said: &str| check(said).err().map(|error| error.code.as_str().to_owned());
         assert_eq!(code("3").as_deref(), Some("wrong-host"));
         assert_eq!(code("4").as_deref(), Some("unknown-boot"));

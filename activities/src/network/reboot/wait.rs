@@ -14,10 +14,10 @@ use crate::condition::{Reason, Verdict};
 use crate::rbac::{Permission, WAIT};
 use crate::text::list;
 use crate::text::requests::ASSUMED;
-use crate::wait::{Wait, wait_for};
+use crate::wait::{WaitOptions, wait_for};
 
 /// How many nodes are named in a line.
-const NAMED: usize = 3;
+const MAX_LISTED: usize = 3;
 
 /// Waits until every node is in another boot, and ready; the API may be away meanwhile.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -57,10 +57,10 @@ impl Activity for AwaitReboots {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Rebooted, ActivityError> {
         let outage_budget = Duration::from_secs(u64::from(self.outage_minutes) * 60);
         // Without a network nothing else is well, and nobody should have to read that.
-        let wait = Wait { outage_budget, alone: true, told_elsewhere: true, ..Wait::default() };
+        let wait = WaitOptions { outage_budget, alone: true, outage_reported_elsewhere: true, ..WaitOptions::default() };
         let seen = tokio::select! {
             seen = wait_for(&cx, wait, |snapshot| self.judge(snapshot)) => seen?,
-            never = reachability::tell(&cx, &self, outage_budget) => match never {},
+            never = reachability::report_reachability(&cx, &self, outage_budget) => match never {},
         };
         let boots = self.boots.iter().filter_map(|boot| {
             let node = seen.snapshot.nodes.get(boot.node.as_str())?;
@@ -99,7 +99,7 @@ impl AwaitReboots {
             waiting.entry(what).or_default().push(name);
         }
         let reasons = waiting.into_iter().map(|(what, nodes)| {
-            let names = list::with_ellipsis(&nodes, NAMED);
+            let names = list::with_ellipsis(&nodes, MAX_LISTED);
             Reason::waiting(format!("{} of {} nodes", nodes.len(), self.boots.len()), format!("{what}: {names}"))
         });
         Verdict::from_reasons(reasons.collect(), || format!("{} nodes have rebooted and are ready", self.boots.len()))

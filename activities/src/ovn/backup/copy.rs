@@ -102,11 +102,11 @@ fn parse(header: &str) -> Option<(u64, String)> {
 
 fn is_schema(text: &[u8], schema: &str) -> Result<(), String> {
     #[derive(Deserialize)]
-    struct Schema {
+    struct OvsdbSchema {
         name: String,
     }
     let found =
-        serde_json::from_slice::<Schema>(text).map_err(|error| format!("the schema in the copy can't be read: {error}"))?;
+        serde_json::from_slice::<OvsdbSchema>(text).map_err(|error| format!("the schema in the copy can't be read: {error}"))?;
     if found.name == schema { Ok(()) } else { Err(format!("the copy is of the database {}, not {schema}", found.name)) }
 }
 

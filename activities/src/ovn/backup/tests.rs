@@ -3,7 +3,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use serde_json::json;
 use windlass_cluster::copies::make_folder;
-use windlass_cluster::testing::{Server, attempt};
+use windlass_cluster::testing::{FakeApiServer, attempt};
 use windlass_cluster::text::hex;
 
 use super::*;
@@ -52,7 +52,7 @@ async fn the_same_copy_is_kept_once_and_privately() {
     let files = tempfile::tempdir().unwrap();
     let back_up = BackUpDatabase { database: Database::Northbound, folder: "run".to_owned(), namespace: OvnNamespace::default() };
     let folder = make_folder(files.path(), &back_up.folder).await.unwrap();
-    let source = Source { pod: "c-1".to_owned(), role: "follower" };
+    let source = BackupSource { pod: "c-1".to_owned(), role: "follower" };
     let kept = async || {
         let part = folder.join(".part");
         let file = copy::create(&part).await.unwrap();
@@ -83,7 +83,7 @@ async fn a_copy_stays_below_the_folder_for_copies() {
     for folder in ["/etc", "../other", "a/../../b"] {
         assert_eq!(make_folder(files.path(), folder).await.unwrap_err().code, "bad-folder", "{folder}");
     }
-    let cluster = Server::healthy().cluster().await;
+    let cluster = FakeApiServer::healthy().cluster().await;
     let back_up = BackUpDatabase { database: Database::Southbound, folder: "run".to_owned(), namespace: OvnNamespace::default() };
     assert_eq!(back_up.run(attempt(&cluster).0).await.unwrap_err().code, "no-place");
 }

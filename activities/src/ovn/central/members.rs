@@ -11,8 +11,8 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::label::NodeLabel;
 use crate::ovn::placement::{self, planned_switch, switch_patch};
 use crate::ovn::rbac::{PATCH_DEPLOYMENT, READ_CENTRAL};
-use crate::ovn::template::{Told, change_in_words};
-use crate::ovn::{Act, Central, CentralPod, OvnNamespace, list};
+use crate::ovn::template::{AddressVariable, describe_change};
+use crate::ovn::{Central, CentralPod, DisruptiveAction, OvnNamespace, list};
 use crate::rbac::Permission;
 use crate::text::requests::patch_line;
 
@@ -54,7 +54,7 @@ impl Activity for SetCentralMembers {
 
     fn requests(&self) -> Vec<String> {
         let replicas = json!({"op": "replace", "path": "/spec/replicas", "value": self.node_ips.len()});
-        let members = [replicas, change_in_words(CONTAINER, NODE_IPS, &self.node_ips)];
+        let members = [replicas, describe_change(CONTAINER, NODE_IPS, &self.node_ips)];
         let patch = Patch::Json(members.into_iter().chain(self.switch_to.iter().flat_map(planned_switch)).collect());
         vec![patch_line::<Deployment>(Some(self.namespace.as_str()), DEPLOYMENT, &patch)]
     }
@@ -71,7 +71,7 @@ impl Activity for SetCentralMembers {
         let Some(operations) = self.decide(&deployment, &told).map_err(permanent)? else {
             return Ok(CentralSet { generation: deployment.generation(), already: true });
         };
-        let look = permitted(&cx, &self.namespace, Act::RestartAll).await?;
+        let look = permitted(&cx, &self.namespace, DisruptiveAction::RestartAll).await?;
         self.keeps_members(&look.central).map_err(permanent)?;
         placement::guard(look.template(), self.switch_to.as_ref(), &look.nodes, &self.node_ips)?;
         self.spares_members(&look.central.pods)?;
@@ -97,7 +97,7 @@ impl ClusterActivity for SetCentralMembers {
 
 impl SetCentralMembers {
     /// The operations of the patch; none if it is so already; the error says why it is not to be changed.
-    fn decide(&self, deployment: &Deployment, told: &Told) -> Result<Option<Vec<Value>>, String> {
+    fn decide(&self, deployment: &Deployment, told: &AddressVariable) -> Result<Option<Vec<Value>>, String> {
         let (was, goal) = (count(&self.was), count(&self.node_ips));
         let replicas = deployment.spec.replicas.unwrap_or(1);
         let switch = self.switch_to.as_ref().map(|label| switch_patch(&deployment.spec.template.spec, label)).unwrap_or_default();

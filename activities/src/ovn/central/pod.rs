@@ -8,7 +8,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::permitted;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::rbac::{DELETE_POD, READ_CENTRAL};
-use crate::ovn::{Act, OvnNamespace};
+use crate::ovn::{DisruptiveAction, OvnNamespace};
 use crate::rbac::Permission;
 
 /// Deletes every pod of ovn-central on a node that is a member of neither database any more, each by its uid.
@@ -58,7 +58,7 @@ impl Activity for RemoveCentralPod {
         for pod in pods.iter().filter(here).filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
             self.is_where_it_should_be(pod)?;
             // The look at both databases is the last thing before the deletion.
-            permitted(&cx, &self.namespace, Act::Delete { address: self.address }).await?;
+            permitted(&cx, &self.namespace, DisruptiveAction::Delete { address: self.address }).await?;
             match cx.world().delete::<Pod>(Some(self.namespace.as_str()), pod.name(), pod.uid_text()).await {
                 Ok(()) => already = false,
                 // Gone, or its successor has its name.

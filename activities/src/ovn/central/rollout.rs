@@ -9,13 +9,13 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use super::{CONTAINER, NAME as DEPLOYMENT, NODE_IPS, changed, told};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::rbac::{LIST_PODS, READ_DEPLOYMENT};
-use crate::ovn::rollout::{Progress, of_deployment, troubles};
-use crate::ovn::template::Told;
+use crate::ovn::rollout::{WorkloadProgress, of_deployment, troubles};
+use crate::ovn::template::AddressVariable;
 use crate::ovn::{OvnNamespace, list};
 use crate::rbac::Permission;
 
 /// A member needs some ten seconds to come back.
-const BETWEEN_LOOKS: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Each pod within a few minutes, its image pulled and its database joined.
 const LIMIT: Duration = Duration::from_secs(15 * 60);
 
@@ -63,14 +63,14 @@ impl Activity for AwaitCentralRollout {
             let pods: Vec<Pod> = cx.world().list(&pods).await?;
             let why = match self.judge(&deployment, &pods) {
                 Ok(evidence) => return Ok(RolledOut { evidence }),
-                Err(Held { why, given_up: false }) if cx.now() < until => why,
-                Err(Held { why, .. }) => {
+                Err(RolloutBlocker { why, given_up: false }) if cx.now() < until => why,
+                Err(RolloutBlocker { why, .. }) => {
                     let message = format!("ovn-central is not rolled out: {why}; check its pods, then retry");
                     return Err(ActivityError::transient("rollout-stuck", message));
                 }
             };
             cx.progress(format!("ovn-central: {why}"));
-            cx.sleep(BETWEEN_LOOKS).await;
+            cx.sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -90,30 +90,30 @@ impl ClusterActivity for AwaitCentralRollout {
 
 /// Why a rollout is not done, and whether its controller has given up.
 #[derive(PartialEq, Eq, Debug)]
-struct Held {
+struct RolloutBlocker {
     why: String,
     given_up: bool,
 }
 
 impl AwaitCentralRollout {
-    fn judge(&self, deployment: &Deployment, pods: &[Pod]) -> Result<String, Held> {
+    fn judge(&self, deployment: &Deployment, pods: &[Pod]) -> Result<String, RolloutBlocker> {
         let progress = of_deployment(deployment);
         let staying = || pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none() && !pod.has_ended());
         let (why, given_up) = match progress {
-            Progress::Waiting(why) => (why, false),
-            Progress::Stuck(why) => (why, true),
+            WorkloadProgress::Waiting(why) => (why, false),
+            WorkloadProgress::Stuck(why) => (why, true),
             // The counts are the controller's; the pods themselves must show it.
-            Progress::Done => match staying().find(|pod| !self.has_them(pod) || !pod.is_ready()) {
+            WorkloadProgress::Done => match staying().find(|pod| !self.has_them(pod) || !pod.is_ready()) {
                 Some(pod) => (format!("pod {} was started with other addresses or is not ready", pod.name()), false),
                 None => return Ok(self.evidence(staying())),
             },
         };
         let troubles = troubles(pods);
-        Err(Held { why: if troubles.is_empty() { why } else { format!("{why}; {}", troubles.join("; ")) }, given_up })
+        Err(RolloutBlocker { why: if troubles.is_empty() { why } else { format!("{why}; {}", troubles.join("; ")) }, given_up })
     }
 
     fn has_them(&self, pod: &Pod) -> bool {
-        Told::read(&pod.spec, CONTAINER, NODE_IPS).is_ok_and(|told| told.addresses == self.node_ips)
+        AddressVariable::read(&pod.spec, CONTAINER, NODE_IPS).is_ok_and(|told| told.addresses == self.node_ips)
     }
 
     fn evidence<'a>(&self, pods: impl Iterator<Item = &'a Pod>) -> String {

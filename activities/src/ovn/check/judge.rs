@@ -7,21 +7,21 @@ use windlass_cluster::NodeName;
 use windlass_cluster::views::{Conditions as _, Node, Status, View};
 
 use super::super::directory::DatabaseDirectory;
-use super::super::guard::{self, Act};
-use super::super::look::{Look, address_of};
-use super::super::placement::{self, Placement, selects};
-use super::super::{Central, Database, Installation, Installer, Raft, Server, Standing, list};
+use super::super::guard::{self, DisruptiveAction};
+use super::super::observe::{CentralObservation, address_of};
+use super::super::placement::{self, MemberPlacement, selects};
+use super::super::{Central, Database, Installation, Installer, Raft, RaftMember, RaftMemberState, list};
 use super::{CentralReport, CheckCentral, Leaving, LeavingServer, version};
 use crate::parse::find_node;
 
-pub(super) fn judge(check: &CheckCentral, look: &Look, directory: &DatabaseDirectory) -> CentralReport {
+pub(super) fn judge(check: &CheckCentral, look: &CentralObservation, directory: &DatabaseDirectory) -> CentralReport {
     let stages = stages(check, look);
     let joining = check.add.as_ref().and_then(|name| node_named(name, look));
     let installation = Installation {
         namespace: look.namespace.clone(),
         directory: directory.clone(),
         selector: placement::describe(look.template()),
-        placement: Placement::choose(look.template(), &look.nodes, joining, &stages),
+        placement: MemberPlacement::choose(look.template(), &look.nodes, joining, &stages),
         installer: Installer::of(&look.deployment),
     };
     let mut report = CentralReport {
@@ -55,12 +55,12 @@ pub(super) fn judge(check: &CheckCentral, look: &Look, directory: &DatabaseDirec
     report
 }
 
-fn node_named<'a>(name: &NodeName, look: &'a Look) -> Option<&'a Node> {
+fn node_named<'a>(name: &NodeName, look: &'a CentralObservation) -> Option<&'a Node> {
     look.nodes.iter().find(|node| node.name() == name.as_str())
 }
 
 /// The members after each rollout of the change.
-fn stages(check: &CheckCentral, look: &Look) -> Vec<Vec<IpAddr>> {
+fn stages(check: &CheckCentral, look: &CentralObservation) -> Vec<Vec<IpAddr>> {
     let now = &look.central.node_ips;
     let address = |name| node_named(name, look).and_then(|node| address_of(node, now)).or_else(|| gone(name, look));
     let (leaving, joining) = (check.remove.as_ref().and_then(address), check.add.as_ref().and_then(address));
@@ -71,7 +71,7 @@ fn stages(check: &CheckCentral, look: &Look) -> Vec<Vec<IpAddr>> {
 
 impl CentralReport {
     /// Asks the guard of each rollout now, with the labels as the run will have set them.
-    fn eligibility(&mut self, look: &Look, placement: &Placement, stages: &[Vec<IpAddr>]) {
+    fn eligibility(&mut self, look: &CentralObservation, placement: &MemberPlacement, stages: &[Vec<IpAddr>]) {
         let changing = [look.central.node_ips.clone(), stages.concat()].concat();
         for members in stages {
             let nodes = placement.relabelled(&look.nodes, &changing, members);
@@ -82,7 +82,7 @@ impl CentralReport {
 
     /// `NODE_IPS`, labels and the servers of both databases must name the same addresses, but for a member that shall leave and whose
     /// node is gone: its label went with the node, and its place in `NODE_IPS` perhaps by hand.
-    fn sets(&mut self, look: &Look, gone: Option<IpAddr>, installation: &Installation) {
+    fn sets(&mut self, look: &CentralObservation, gone: Option<IpAddr>, installation: &Installation) {
         let central = &look.central;
         for node in
             look.nodes.iter().filter(|node| selects(look.template(), node) && address_of(node, &central.node_ips).is_none())
@@ -102,7 +102,7 @@ impl CentralReport {
         }
         let known = || central.databases.iter().filter(|raft| is_known(raft));
         // Labels that are not Kube-OVN's may be on any node; `eligibility` judges those.
-        let by_label = matches!(installation.placement, Placement::Label(_));
+        let by_label = matches!(installation.placement, MemberPlacement::Label(_));
         let differ = known().any(|raft| staying(voters(raft)) != given) || (by_label && labelled != given);
         if differ || twice {
             let help = by_address(look).map(|help| format!("; {help}")).unwrap_or_default();
@@ -119,7 +119,7 @@ impl CentralReport {
         }
     }
 
-    fn remove(&mut self, name: &NodeName, look: &Look, directory: &DatabaseDirectory) {
+    fn remove(&mut self, name: &NodeName, look: &CentralObservation, directory: &DatabaseDirectory) {
         let central = &look.central;
         let (address, gone) = match (node_named(name, look), gone(name, look)) {
             (Some(node), _) => {
@@ -184,7 +184,7 @@ impl CentralReport {
     }
 
     /// Why nothing can be done about a node that is not there.
-    fn unknown(&self, name: &NodeName, look: &Look) -> String {
+    fn unknown(&self, name: &NodeName, look: &CentralObservation) -> String {
         let node = name.as_str().parse().ok().and_then(|address| named(address, look));
         if let Some(node) = node {
             return format!("{name} is the address of node {}: use the node's name (--node {})", node.name(), node.name());
@@ -200,9 +200,9 @@ impl CentralReport {
 
     /// One server leaves; then those that stay are restarted, which the same guard would let pass: it lets nobody go while another is
     /// not well.
-    fn leaves(&mut self, raft: &Raft, server: &Server) {
+    fn leaves(&mut self, raft: &Raft, server: &RaftMember) {
         let (database, address, left) = (raft.database, server.address, raft.voters().count().saturating_sub(1));
-        if let Err(refusal) = guard::allow(raft, Act::Kick { address }) {
+        if let Err(refusal) = guard::allow(raft, DisruptiveAction::Kick { address }) {
             self.blockers.push(refusal.to_string());
         } else if left <= 2 {
             self.warnings.push(format!(
@@ -211,18 +211,22 @@ impl CentralReport {
             ));
         }
         match &server.standing {
-            Standing::Leader => self.warnings.push(format!(
+            RaftMemberState::Leader => self.warnings.push(format!(
                 "{address} leads the {database} database: once it is removed, nothing can be written until a new leader is \
                  elected, up to {} ms",
                 raft.election_timer_ms.saturating_mul(2)
             )),
-            Standing::Silent { .. } | Standing::Down { .. } => self.warnings.push(format!(
+            RaftMemberState::Silent { .. } | RaftMemberState::Down { .. } => self.warnings.push(format!(
                 "{} in the {database} database {}; it is removed by {}",
                 server.label(),
                 server.standing,
                 server.id.map_or_else(|| format!("its raft address {}", server.raft_address), |id| format!("its id {id}")),
             )),
-            Standing::Follower | Standing::Candidate | Standing::Joining | Standing::Leaving | Standing::Left => {}
+            RaftMemberState::Follower
+            | RaftMemberState::Candidate
+            | RaftMemberState::Joining
+            | RaftMemberState::Leaving
+            | RaftMemberState::Left => {}
         }
         if left == 1 {
             self.warnings.push(format!(
@@ -231,7 +235,7 @@ impl CentralReport {
         }
     }
 
-    fn add(&mut self, name: &NodeName, check: &CheckCentral, look: &Look, placement: &Placement) {
+    fn add(&mut self, name: &NodeName, check: &CheckCentral, look: &CentralObservation, placement: &MemberPlacement) {
         let central = &look.central;
         let Some(node) = node_named(name, look) else {
             self.blockers.push(format!("node {name}, which should join, does not exist{}", meant(name, look)));
@@ -264,7 +268,7 @@ impl CentralReport {
         }
         if check.remove.is_none() || check.add_first {
             for raft in central.databases.iter().filter(|raft| is_known(raft)) {
-                match guard::allow(raft, Act::RestartAll) {
+                match guard::allow(raft, DisruptiveAction::RestartAll) {
                     Err(refusal) => self.blockers.push(refusal.to_string()),
                     Ok(evidence) if evidence.stops_writes => self.warnings.push(format!(
                         "the {} database has {} members: each time one of them restarts, nothing can be written to it",
@@ -278,7 +282,7 @@ impl CentralReport {
     }
 
     /// Nothing may know the new member yet (F57).
-    fn stranger(&mut self, node: &Node, address: IpAddr, look: &Look, placement: &Placement) {
+    fn stranger(&mut self, node: &Node, address: IpAddr, look: &CentralObservation, placement: &MemberPlacement) {
         let name = node.name();
         for raft in &look.central.databases {
             if let Some(server) = raft.at(address) {
@@ -287,7 +291,7 @@ impl CentralReport {
                     "{name} ({address}), which should join, {is} in the {} database, {}: remove it first (`windlass start \
                      ovn-central-remove --node {name}`)",
                     raft.database,
-                    server.in_words()
+                    server.describe()
                 ));
             }
         }
@@ -324,7 +328,7 @@ impl CentralReport {
 }
 
 /// The node that was meant, where it has another spelling.
-fn meant(name: &NodeName, look: &Look) -> String {
+fn meant(name: &NodeName, look: &CentralObservation) -> String {
     let found = find_node(name.as_str(), look.nodes.iter().map(View::name));
     found.map_or_else(|_| String::new(), |node| format!("; did you mean {node}?"))
 }
@@ -334,7 +338,7 @@ fn is_known(raft: &Raft) -> bool {
     raft.voters().next().is_some()
 }
 
-fn voter(raft: &Raft, address: IpAddr) -> Option<&Server> {
+fn voter(raft: &Raft, address: IpAddr) -> Option<&RaftMember> {
     raft.voters().find(|server| server.address == address)
 }
 
@@ -371,18 +375,18 @@ fn sets_side_by_side(central: &Central) -> String {
 }
 
 /// The address of a member whose node is gone, if it is named by that.
-fn gone(name: &NodeName, look: &Look) -> Option<IpAddr> {
+fn gone(name: &NodeName, look: &CentralObservation) -> Option<IpAddr> {
     let address = name.as_str().parse().ok()?;
     named(address, look).is_none().then_some(address)
 }
 
 /// The node that has an address.
-fn named(address: IpAddr, look: &Look) -> Option<&Node> {
+fn named(address: IpAddr, look: &CentralObservation) -> Option<&Node> {
     look.nodes.iter().find(|node| node.internal_addresses().any(|known| known == address))
 }
 
 /// How members without a node are taken out, if there are any.
-fn by_address(look: &Look) -> Option<String> {
+fn by_address(look: &CentralObservation) -> Option<String> {
     let members: BTreeSet<IpAddr> = look.central.databases.iter().flat_map(voters).collect();
     let lost: Vec<IpAddr> = members.into_iter().filter(|member| named(*member, look).is_none()).collect();
     let first = lost.first()?;

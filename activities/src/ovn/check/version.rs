@@ -8,12 +8,12 @@ const DELETING: [(u64, u64, u64); 4] = [(1, 15, 9), (1, 15, 10), (1, 16, 0), (1,
 
 /// What speaks against an exchange under a version, and what a person should know of it.
 #[derive(Default)]
-pub(super) struct Verdict {
+pub(super) struct VersionVerdict {
     pub(super) blocker: Option<String>,
     pub(super) warning: Option<String>,
 }
 
-pub(super) fn judge(version: Option<&Version>, image: &str, add_first: bool) -> Verdict {
+pub(super) fn judge(version: Option<&Version>, image: &str, add_first: bool) -> VersionVerdict {
     let Some(version) = version else {
         let text = format!(
             "the image {image} does not show the version of Kube-OVN, and 1.15.9, 1.15.10, 1.16.0 and 1.16.1 delete databases \
@@ -22,9 +22,9 @@ pub(super) fn judge(version: Option<&Version>, image: &str, add_first: bool) -> 
         // Counting more servers than addresses is what these versions do wrong, too: in this order it is not left to trust.
         return if add_first {
             let blocker = format!("{text}; --add-first is only allowed with a known version: leave it out");
-            Verdict { blocker: Some(blocker), ..Verdict::default() }
+            VersionVerdict { blocker: Some(blocker), ..VersionVerdict::default() }
         } else {
-            Verdict { warning: Some(format!("{text}: make sure that it is not one of them")), ..Verdict::default() }
+            VersionVerdict { warning: Some(format!("{text}: make sure that it is not one of them")), ..VersionVerdict::default() }
         };
     };
     if DELETING.contains(&(version.major, version.minor, version.patch)) {
@@ -32,9 +32,9 @@ pub(super) fn judge(version: Option<&Version>, image: &str, add_first: bool) -> 
             "Kube-OVN {version} deletes the databases of its members after one was removed (kube-ovn#6363); update to 1.15.11, \
              1.16.2 or later first"
         );
-        return Verdict { blocker: Some(text), ..Verdict::default() };
+        return VersionVerdict { blocker: Some(text), ..VersionVerdict::default() };
     }
-    Verdict::default()
+    VersionVerdict::default()
 }
 
 #[cfg(test)]

@@ -9,18 +9,18 @@ use windlass_cluster::views::{DaemonSet, Pod, View as _};
 use windlass_cluster::{Cluster, NodeName};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
-use super::rollout::Look;
-use super::workload::{Found, Pods};
-use super::{Client, OVN_DB_IPS, Workload, unreadable};
+use super::rollout::ClientObservation;
+use super::workload::{ClientPods, ClientWorkload};
+use super::{ClientKind, OVN_DB_IPS, OvnClient, unreadable};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::central::PodRemoved;
 use crate::ovn::rbac::{DELETE_POD, READ_CLIENT};
 use crate::ovn::rollout::troubles;
-use crate::ovn::template::Told;
+use crate::ovn::template::AddressVariable;
 use crate::rbac::Permission;
 
 /// OVS on a node is up again within seconds; every look is two lists.
-const BETWEEN_LOOKS: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// An image may have to be pulled.
 const LIMIT: Duration = Duration::from_secs(10 * 60);
 
@@ -40,7 +40,7 @@ pub struct OvsPod {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ListStalePods {
     /// The DaemonSet.
-    pub client: Client,
+    pub client: OvnClient,
     /// The addresses.
     pub addresses: Vec<IpAddr>,
 }
@@ -64,7 +64,7 @@ impl Activity for ListStalePods {
         if !pods.unready.is_empty() {
             cx.progress(format!("{}: pods on nodes that are not ready are left alone{}", self.client.name, pods.left_out()));
         }
-        let look = Look { container: &self.client.container, addresses: &self.addresses, pods: &pods };
+        let look = ClientObservation { container: &self.client.container, addresses: &self.addresses, pods: &pods };
         let stale = pods.within_reach().filter(|pod| look.is_stale(pod));
         let described = |pod: &Pod| {
             let node = NodeName::new(pod.spec.node_name.clone().unwrap_or_default());
@@ -88,20 +88,21 @@ impl ClusterActivity for ListStalePods {
 }
 
 /// The DaemonSet, the addresses in its template and its pods; none if these are not to be deleted by hand.
-async fn read(cluster: &Cluster, client: &Client) -> Result<Option<(DaemonSet, Vec<IpAddr>, Pods)>, ActivityError> {
-    if client.kind == Workload::Deployment {
+async fn read(cluster: &Cluster, client: &OvnClient) -> Result<Option<(DaemonSet, Vec<IpAddr>, ClientPods)>, ActivityError> {
+    if client.kind == ClientKind::Deployment {
         return Ok(None);
     }
-    let found = Found::read(cluster, client).await?;
-    let told = Told::read(&found.template().spec, &client.container, OVN_DB_IPS).map_err(|why| unreadable(&client.name, &why))?;
+    let found = ClientWorkload::read(cluster, client).await?;
+    let told = AddressVariable::read(&found.template().spec, &client.container, OVN_DB_IPS)
+        .map_err(|why| unreadable(&client.name, &why))?;
     let pods = found.pods(cluster).await?;
     Ok(by_hand(found, &pods).map(|set| (set, told.addresses, pods)))
 }
 
-fn by_hand(found: Found, pods: &Pods) -> Option<DaemonSet> {
+fn by_hand(found: ClientWorkload, pods: &ClientPods) -> Option<DaemonSet> {
     match found {
-        Found::DaemonSet(set) if set.spec.update_strategy.kind == "OnDelete" || !pods.unready.is_empty() => Some(set),
-        Found::DaemonSet(_) | Found::Deployment(_) => None,
+        ClientWorkload::DaemonSet(set) if set.spec.update_strategy.kind == "OnDelete" || !pods.unready.is_empty() => Some(set),
+        ClientWorkload::DaemonSet(_) | ClientWorkload::Deployment(_) => None,
     }
 }
 
@@ -110,7 +111,7 @@ fn by_hand(found: Found, pods: &Pods) -> Option<DaemonSet> {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RestartOvsPod {
     /// The DaemonSet.
-    pub client: Client,
+    pub client: OvnClient,
     /// The pod.
     pub pod: OvsPod,
 }
@@ -139,17 +140,17 @@ impl Activity for RestartOvsPod {
         loop {
             let found = read(cx.world(), &self.client).await?;
             let Some((set, addresses, pods)) = found else { return Ok(PodRemoved { already: true }) };
-            let look = Look { container: &self.client.container, addresses: &addresses, pods: &pods };
+            let look = ClientObservation { container: &self.client.container, addresses: &addresses, pods: &pods };
             match decide(&self.pod, &look, &set) {
-                Next::Done => return Ok(PodRemoved { already }),
-                Next::Delete => {
+                RestartAction::Done => return Ok(PodRemoved { already }),
+                RestartAction::Delete => {
                     if self.delete(&cx).await? {
                         (already, until) = (false, cx.now().plus(LIMIT));
                     }
                     let said = format!("pod {} on {} is to end", self.pod.name, self.pod.node);
                     self.wait(&cx, until, said).await?;
                 }
-                Next::Wait(why) => self.wait(&cx, until, why).await?,
+                RestartAction::Wait(why) => self.wait(&cx, until, why).await?,
             }
         }
     }
@@ -188,50 +189,50 @@ impl RestartOvsPod {
             return Err(ActivityError::transient("restart-limit", message));
         }
         cx.progress(why);
-        cx.sleep(BETWEEN_LOOKS).await;
+        cx.sleep(POLL_INTERVAL).await;
         Ok(())
     }
 }
 
 /// What comes next for a pod that shall be restarted.
 #[derive(PartialEq, Eq, Debug)]
-enum Next {
+enum RestartAction {
     Delete,
     Wait(String),
     Done,
 }
 
-fn decide(pod: &OvsPod, look: &Look<'_>, set: &DaemonSet) -> Next {
-    let Pods { pods, ready, unready } = look.pods;
+fn decide(pod: &OvsPod, look: &ClientObservation<'_>, set: &DaemonSet) -> RestartAction {
+    let ClientPods { pods, ready, unready } = look.pods;
     let node = pod.node.as_str();
     let here = |one: &&Pod| one.spec.node_name.as_deref() == Some(node);
     let stays = |one: &&Pod| one.metadata.deletion_timestamp.is_none();
     if let Some(old) = pods.iter().find(|one| one.uid_text() == pod.uid) {
         if !stays(&old) {
-            return Next::Wait(format!("pod {} on {node} is terminating", pod.name));
+            return RestartAction::Wait(format!("pod {} on {node} is terminating", pod.name));
         }
         if unready.contains(node) {
-            return Next::Wait(format!("node {node} is not ready: pod {} would not come back", pod.name));
+            return RestartAction::Wait(format!("node {node} is not ready: pod {} would not come back", pod.name));
         }
         return match disturbed(pod, look, set) {
-            None => Next::Delete,
-            Some(why) => Next::Wait(format!("pod {} on {node} is left alone while {why}", pod.name)),
+            None => RestartAction::Delete,
+            Some(why) => RestartAction::Wait(format!("pod {} on {node} is left alone while {why}", pod.name)),
         };
     }
     if !ready.contains(node) && !unready.contains(node) {
-        return Next::Done;
+        return RestartAction::Done;
     }
     let new = pods.iter().filter(here).find(stays);
     match new {
-        Some(new) if new.is_ready() && !look.is_stale(new) => Next::Done,
-        Some(new) if look.is_stale(new) => Next::Wait(format!("pod {} on {node} still has old addresses", new.name())),
-        Some(new) => Next::Wait(troubles(std::slice::from_ref(new)).join("; ")),
-        None => Next::Wait(format!("{node} has no new pod yet")),
+        Some(new) if new.is_ready() && !look.is_stale(new) => RestartAction::Done,
+        Some(new) if look.is_stale(new) => RestartAction::Wait(format!("pod {} on {node} still has old addresses", new.name())),
+        Some(new) => RestartAction::Wait(troubles(std::slice::from_ref(new)).join("; ")),
+        None => RestartAction::Wait(format!("{node} has no new pod yet")),
     }
 }
 
 /// Why no other pod of the set may be taken down now: a node is without one, or with one that is not ready.
-fn disturbed(pod: &OvsPod, look: &Look<'_>, set: &DaemonSet) -> Option<String> {
+fn disturbed(pod: &OvsPod, look: &ClientObservation<'_>, set: &DaemonSet) -> Option<String> {
     let others = || look.pods.within_reach().filter(|one| one.uid_text() != pod.uid);
     if let Some(ending) = others().find(|one| one.metadata.deletion_timestamp.is_some()) {
         return Some(format!("pod {} is terminating", ending.name()));

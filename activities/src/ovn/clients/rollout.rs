@@ -9,16 +9,16 @@ use windlass_cluster::Cluster;
 use windlass_cluster::views::{DaemonSet, Deployment, Pod, Status, View as _};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
 
-use super::workload::{Found, Pods};
-use super::{Client, OVN_DB_IPS, changed, unreadable};
+use super::workload::{ClientPods, ClientWorkload};
+use super::{OVN_DB_IPS, OvnClient, changed, unreadable};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::rbac::READ_CLIENT;
-use crate::ovn::rollout::{Progress, is_observed, of_daemon_set, of_deployment, troubles};
-use crate::ovn::template::Told;
+use crate::ovn::rollout::{WorkloadProgress, is_observed, of_daemon_set, of_deployment, troubles};
+use crate::ovn::template::AddressVariable;
 use crate::rbac::Permission;
 
 /// A pod needs some seconds to come up.
-const BETWEEN_LOOKS: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// A DaemonSet on hundreds of nodes replaces its pods one after the other.
 const LIMIT: Duration = Duration::from_secs(60 * 60);
 /// Controllers go on within seconds; where nothing has happened for so long, nothing will while a node is not ready.
@@ -28,7 +28,7 @@ const HELD_UP_AFTER: Duration = Duration::from_secs(60);
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitClient {
     /// The workload.
-    pub client: Client,
+    pub client: OvnClient,
     /// The addresses.
     pub addresses: Vec<IpAddr>,
 }
@@ -59,17 +59,17 @@ impl Activity for AwaitClient {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ClientRolledOut, ActivityError> {
-        let mut still = Still::default();
+        let mut still = RolloutStall::default();
         let (client, until) = (&self.client, cx.now().plus(LIMIT));
         loop {
-            let found = Found::read(cx.world(), client).await?;
-            let told = Told::read(&found.template().spec, &client.container, OVN_DB_IPS);
+            let found = ClientWorkload::read(cx.world(), client).await?;
+            let told = AddressVariable::read(&found.template().spec, &client.container, OVN_DB_IPS);
             let told = told.map_err(|why| unreadable(&client.name, &why))?;
             if told.addresses != self.addresses {
                 return Err(changed(client, &told.addresses, &self.addresses));
             }
             let pods = found.pods(cx.world()).await?;
-            let look = Look { container: &client.container, addresses: &self.addresses, pods: &pods };
+            let look = ClientObservation { container: &client.container, addresses: &self.addresses, pods: &pods };
             let why = match look.judge(&found) {
                 Ok(evidence) => {
                     return Ok(ClientRolledOut { evidence: format!("{}: {evidence}", client.name), held_up: false });
@@ -84,7 +84,7 @@ impl Activity for AwaitClient {
                 return Err(ActivityError::transient("rollout-limit", message));
             }
             cx.progress(why);
-            cx.sleep(BETWEEN_LOOKS).await;
+            cx.sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -104,9 +104,9 @@ impl ClusterActivity for AwaitClient {
 
 /// Since when nothing has changed in a rollout that is held up.
 #[derive(Default)]
-struct Still(Option<(Vec<String>, Timestamp)>);
+struct RolloutStall(Option<(Vec<String>, Timestamp)>);
 
-impl Still {
+impl RolloutStall {
     /// Takes what holds for a moment into account; says whether it has been the same for long enough.
     fn lasts(&mut self, left: Option<Vec<String>>, now: Timestamp) -> bool {
         let since = |before: &(Vec<String>, Timestamp)| (Some(&before.0) == left.as_ref()).then_some(before.1);
@@ -117,22 +117,22 @@ impl Still {
 }
 
 /// The pods of a workload, and the addresses that they should have.
-pub(super) struct Look<'a> {
+pub(super) struct ClientObservation<'a> {
     pub(super) container: &'a str,
     pub(super) addresses: &'a [IpAddr],
-    pub(super) pods: &'a Pods,
+    pub(super) pods: &'a ClientPods,
 }
 
-impl Look<'_> {
+impl ClientObservation<'_> {
     /// What shows that the rollout is done; the error says why it is not.
-    fn judge(&self, found: &Found) -> Result<String, String> {
+    fn judge(&self, found: &ClientWorkload) -> Result<String, String> {
         match found {
-            Found::Deployment(deployment) => self.deployment(deployment),
-            Found::DaemonSet(set) if set.spec.update_strategy.kind == "OnDelete" => {
+            ClientWorkload::Deployment(deployment) => self.deployment(deployment),
+            ClientWorkload::DaemonSet(set) if set.spec.update_strategy.kind == "OnDelete" => {
                 let told = "it is updated; its pods pick that up once they are deleted".to_owned();
                 if is_observed(set) { Ok(told) } else { Err("its change is not observed yet".to_owned()) }
             }
-            Found::DaemonSet(set) => self.daemon_set(set),
+            ClientWorkload::DaemonSet(set) => self.daemon_set(set),
         }
     }
 
@@ -149,7 +149,7 @@ impl Look<'_> {
         let lacking = || self.pods.pods.iter().filter(|pod| !pod.is_ready());
         // With a dead node a pod may never come up again; then it is enough that all that can be up are.
         let rest_is_lost = replaced && ready > 0 && lacking().all(|pod| self.is_lost(pod));
-        if progress == Progress::Done || rest_is_lost {
+        if progress == WorkloadProgress::Done || rest_is_lost {
             return Ok(format!("{ready} pods with the new addresses are ready{}", self.pods.left_out()));
         }
         Err(self.waiting(&progress, "not every pod is ready"))
@@ -157,7 +157,7 @@ impl Look<'_> {
 
     fn daemon_set(&self, set: &DaemonSet) -> Result<String, String> {
         let progress = of_daemon_set(set);
-        if !is_observed(set) || (self.pods.unready.is_empty() && progress != Progress::Done) {
+        if !is_observed(set) || (self.pods.unready.is_empty() && progress != WorkloadProgress::Done) {
             return Err(self.waiting(&progress, "not every pod is ready"));
         }
         self.every_node_is_served(set)?;
@@ -173,8 +173,8 @@ impl Look<'_> {
 
     /// The pods that a DaemonSet should replace and does not, as far as one moment tells: a node is not ready, and on the others
     /// nothing is under way.
-    fn held_up(&self, found: &Found) -> Option<Vec<String>> {
-        let Found::DaemonSet(set) = found else { return None };
+    fn held_up(&self, found: &ClientWorkload) -> Option<Vec<String>> {
+        let ClientWorkload::DaemonSet(set) = found else { return None };
         let rests = |pod: &Pod| pod.is_ready() && pod.metadata.deletion_timestamp.is_none();
         let held = is_observed(set) && !self.pods.unready.is_empty() && self.pods.within_reach().all(rests);
         let stale: Vec<String> =
@@ -192,7 +192,7 @@ impl Look<'_> {
 
     /// Whether a pod stays and was started with other addresses.
     pub(super) fn is_stale(&self, pod: &Pod) -> bool {
-        let told = Told::read(&pod.spec, self.container, OVN_DB_IPS);
+        let told = AddressVariable::read(&pod.spec, self.container, OVN_DB_IPS);
         pod.metadata.deletion_timestamp.is_none() && !told.is_ok_and(|told| told.addresses == self.addresses)
     }
 
@@ -203,10 +203,10 @@ impl Look<'_> {
         homeless || self.pods.is_out_of_reach(pod)
     }
 
-    fn waiting(&self, progress: &Progress, otherwise: &str) -> String {
+    fn waiting(&self, progress: &WorkloadProgress, otherwise: &str) -> String {
         let why = match progress {
-            Progress::Done => otherwise,
-            Progress::Waiting(why) | Progress::Stuck(why) => why,
+            WorkloadProgress::Done => otherwise,
+            WorkloadProgress::Waiting(why) | WorkloadProgress::Stuck(why) => why,
         };
         let troubles = troubles(&self.pods.pods);
         if troubles.is_empty() { why.to_owned() } else { format!("{why}; {}", troubles.join("; ")) }

@@ -1,6 +1,6 @@
 use http::Method;
 use serde_json::json;
-use windlass_cluster::testing::{Fault, Server, attempt};
+use windlass_cluster::testing::{FakeApiServer, Fault, attempt};
 use windlass_engine::FailureKind;
 
 use super::*;
@@ -21,15 +21,15 @@ pub(in crate::ovn::clients) fn workload(name: &str, told: &str) -> Value {
         "spec": {"selector": {"matchLabels": {"app": name}}, "template": template}})
 }
 
-pub(in crate::ovn::clients) fn put(server: &Server, kind: Workload, object: Value) {
+pub(in crate::ovn::clients) fn put(server: &FakeApiServer, kind: ClientKind, object: Value) {
     match kind {
-        Workload::Deployment => server.put(&serde_json::from_value::<Deployment>(object).unwrap()),
-        Workload::DaemonSet => server.put(&serde_json::from_value::<DaemonSet>(object).unwrap()),
+        ClientKind::Deployment => server.put(&serde_json::from_value::<Deployment>(object).unwrap()),
+        ClientKind::DaemonSet => server.put(&serde_json::from_value::<DaemonSet>(object).unwrap()),
     }
 }
 
-pub(in crate::ovn::clients) fn client(kind: Workload, name: &str, told: &str) -> Client {
-    Client {
+pub(in crate::ovn::clients) fn client(kind: ClientKind, name: &str, told: &str) -> OvnClient {
+    OvnClient {
         kind,
         name: name.to_owned(),
         container: "main".to_owned(),
@@ -40,13 +40,13 @@ pub(in crate::ovn::clients) fn client(kind: Workload, name: &str, told: &str) ->
     }
 }
 
-fn server() -> Server {
-    let server = Server::healthy();
+fn server() -> FakeApiServer {
+    let server = FakeApiServer::healthy();
     for name in ["ovn-central", "ovn-ic-controller", "kube-ovn-controller"] {
-        put(&server, Workload::Deployment, workload(name, if name == "ovn-central" { "" } else { "1,2" }));
+        put(&server, ClientKind::Deployment, workload(name, if name == "ovn-central" { "" } else { "1,2" }));
     }
     for name in ["ovs-ovn-dpdk", "ovs-ovn"] {
-        put(&server, Workload::DaemonSet, workload(name, "1,2"));
+        put(&server, ClientKind::DaemonSet, workload(name, "1,2"));
     }
     server.edit(SETS, "ovs-ovn", |set| set["spec"]["updateStrategy"] = json!({"type": "OnDelete"}));
     server
@@ -78,7 +78,7 @@ async fn whoever_is_told_is_listed_in_the_order_of_need() {
 async fn addresses_are_set_once_whatever_reply_is_lost() {
     for fault in [Fault::ResetBefore, Fault::ResetAfter, Fault::Code(504), Fault::Silence] {
         for (kind, name, path) in
-            [(Workload::DaemonSet, "ovs-ovn", SETS), (Workload::Deployment, "kube-ovn-controller", DEPLOYMENTS)]
+            [(ClientKind::DaemonSet, "ovs-ovn", SETS), (ClientKind::Deployment, "kube-ovn-controller", DEPLOYMENTS)]
         {
             let server = server();
             let cluster = server.cluster().await;
@@ -101,8 +101,8 @@ async fn addresses_are_set_once_whatever_reply_is_lost() {
 async fn what_somebody_else_told_is_not_overwritten() {
     let server = server();
     let cluster = server.cluster().await;
-    put(&server, Workload::DaemonSet, workload("ovs-ovn", "1,9"));
-    let set = SetDatabaseAddresses { client: client(Workload::DaemonSet, "ovs-ovn", "1,2"), addresses: ips("1,2,3") };
+    put(&server, ClientKind::DaemonSet, workload("ovs-ovn", "1,9"));
+    let set = SetDatabaseAddresses { client: client(ClientKind::DaemonSet, "ovs-ovn", "1,2"), addresses: ips("1,2,3") };
     let error = set.run(attempt(&cluster).0).await.unwrap_err();
     assert_eq!((error.kind, error.code.as_str()), (FailureKind::Permanent, "changed-by-other"));
     assert!(error.message.contains("the database addresses 10.0.0.1,10.0.0.9; they were 10.0.0.1,10.0.0.2"), "{error}");
@@ -111,7 +111,7 @@ async fn what_somebody_else_told_is_not_overwritten() {
 
 #[test]
 fn a_plan_shows_the_request() {
-    let set = SetDatabaseAddresses { client: client(Workload::DaemonSet, "ovs-ovn", "1,2"), addresses: ips("1") };
+    let set = SetDatabaseAddresses { client: client(ClientKind::DaemonSet, "ovs-ovn", "1,2"), addresses: ips("1") };
     assert_eq!(
         set.requests(),
         [format!(

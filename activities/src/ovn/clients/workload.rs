@@ -6,21 +6,21 @@ use windlass_cluster::views::{Conditions as _, DaemonSet, Deployment, LabelSelec
 use windlass_cluster::{CallError, Cluster, Patch, Query};
 use windlass_engine::ActivityError;
 
-use super::{Client, Workload};
+use super::{ClientKind, OvnClient};
 use crate::text::requests::patch_line;
 
 /// A workload as it was read.
-pub(super) enum Found {
+pub(super) enum ClientWorkload {
     Deployment(Deployment),
     DaemonSet(DaemonSet),
 }
 
-impl Found {
-    pub(super) async fn read(cluster: &Cluster, client: &Client) -> Result<Self, ActivityError> {
-        let Client { kind, name, namespace, .. } = client;
+impl ClientWorkload {
+    pub(super) async fn read(cluster: &Cluster, client: &OvnClient) -> Result<Self, ActivityError> {
+        let OvnClient { kind, name, namespace, .. } = client;
         Ok(match kind {
-            Workload::Deployment => Self::Deployment(cluster.must_get(Some(namespace.as_str()), name).await?),
-            Workload::DaemonSet => Self::DaemonSet(cluster.must_get(Some(namespace.as_str()), name).await?),
+            ClientKind::Deployment => Self::Deployment(cluster.must_get(Some(namespace.as_str()), name).await?),
+            ClientKind::DaemonSet => Self::DaemonSet(cluster.must_get(Some(namespace.as_str()), name).await?),
         })
     }
 
@@ -52,16 +52,16 @@ impl Found {
         }
     }
 
-    pub(super) fn patch_line(client: &Client, patch: &Patch) -> String {
-        let Client { kind, name, namespace, .. } = client;
+    pub(super) fn patch_line(client: &OvnClient, patch: &Patch) -> String {
+        let OvnClient { kind, name, namespace, .. } = client;
         match kind {
-            Workload::Deployment => patch_line::<Deployment>(Some(namespace.as_str()), name, patch),
-            Workload::DaemonSet => patch_line::<DaemonSet>(Some(namespace.as_str()), name, patch),
+            ClientKind::Deployment => patch_line::<Deployment>(Some(namespace.as_str()), name, patch),
+            ClientKind::DaemonSet => patch_line::<DaemonSet>(Some(namespace.as_str()), name, patch),
         }
     }
 
     /// Its pods that have not ended, and the nodes of the cluster.
-    pub(super) async fn pods(&self, cluster: &Cluster) -> Result<Pods, CallError> {
+    pub(super) async fn pods(&self, cluster: &Cluster) -> Result<ClientPods, CallError> {
         let selector = self.selector();
         let labels: Vec<String> = selector.match_labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let query = Query { namespace: Some(self.namespace().to_owned()), labels: Some(labels.join(",")), ..Query::default() };
@@ -71,12 +71,12 @@ impl Found {
         let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
         let (ready, unready): (Vec<Node>, Vec<Node>) = nodes.into_iter().partition(|node| node.says("Ready") == Status::True);
         let names = |nodes: Vec<Node>| nodes.iter().map(|node| node.name().to_owned()).collect();
-        Ok(Pods { pods, ready: names(ready), unready: names(unready) })
+        Ok(ClientPods { pods, ready: names(ready), unready: names(unready) })
     }
 }
 
 /// The pods of a workload, by node; and which nodes can run any.
-pub(super) struct Pods {
+pub(super) struct ClientPods {
     pub(super) pods: Vec<Pod>,
     /// Nodes that are ready, by name.
     pub(super) ready: BTreeSet<String>,
@@ -84,7 +84,7 @@ pub(super) struct Pods {
     pub(super) unready: BTreeSet<String>,
 }
 
-impl Pods {
+impl ClientPods {
     /// The pods on nodes that are ready.
     pub(super) fn within_reach(&self) -> impl Iterator<Item = &Pod> {
         self.pods.iter().filter(|pod| pod.spec.node_name.as_ref().is_some_and(|node| self.ready.contains(node)))

@@ -2,18 +2,18 @@ use std::fmt::Display;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::exec::Purpose;
+use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::hosts::HostAccess;
 use windlass_cluster::{Cluster, NodeName};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::DatabaseDirectory;
-use super::host::Host;
-use super::place::Place;
+use super::host::HostDisk;
+use super::location::DiskLocation;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::central::permitted;
 use crate::ovn::rbac::{REACH_DISK, READ_CENTRAL};
-use crate::ovn::{Act, CentralPod, OvnNamespace};
+use crate::ovn::{CentralPod, DisruptiveAction, OvnNamespace};
 use crate::rbac::Permission;
 
 /// Moves the directory of the databases aside on a node that is a member of neither any more.
@@ -70,7 +70,7 @@ impl Activity for MoveDirectoryAside {
         self.place(&directory).check(cx.world(), &self.access).await?;
         // Before a pod is made for it; and once more right before the move.
         self.is_free(&cx).await?;
-        let host = Host::new(&cx, self.place(&directory), &self.access)?;
+        let host = HostDisk::new(&cx, self.place(&directory), &self.access)?;
         let moved = self.moved(&cx, &host, &directory).await;
         host.close(moved).await
     }
@@ -91,7 +91,7 @@ impl ClusterActivity for MoveDirectoryAside {
 
 /// What is to be done, by what lies side by side.
 #[derive(PartialEq, Eq, Debug)]
-enum Found {
+enum MoveDecision {
     Nothing,
     ToMove,
     Moved,
@@ -99,8 +99,8 @@ enum Found {
 }
 
 impl MoveDirectoryAside {
-    fn place<'a>(&'a self, directory: &'a DatabaseDirectory) -> Place<'a> {
-        Place { node: &self.node, address: self.address, namespace: &self.namespace, directory }
+    fn place<'a>(&'a self, directory: &'a DatabaseDirectory) -> DiskLocation<'a> {
+        DiskLocation { node: &self.node, address: self.address, namespace: &self.namespace, directory }
     }
 
     /// The new name or path.
@@ -119,7 +119,7 @@ impl MoveDirectoryAside {
 
     /// Whether the host has no part in ovn-central: no vote in either database, and no pod.
     async fn is_free(&self, cx: &ActivityContext<Cluster>) -> Result<(), ActivityError> {
-        let central = permitted(cx, &self.namespace, Act::MoveDirectory { address: self.address }).await?.central;
+        let central = permitted(cx, &self.namespace, DisruptiveAction::MoveDirectory { address: self.address }).await?.central;
         let here = |pod: &&CentralPod| pod.node.as_ref() == Some(&self.node) || pod.address == Some(self.address);
         let Some(pod) = central.pods.iter().find(here) else { return Ok(()) };
         let message = format!(
@@ -132,15 +132,15 @@ impl MoveDirectoryAside {
     async fn moved(
         &self,
         cx: &ActivityContext<Cluster>,
-        host: &Host<'_>,
+        host: &HostDisk<'_>,
         directory: &DatabaseDirectory,
     ) -> Result<DirectoryMoved, ActivityError> {
         host.open(self.place(directory)).await?;
         let to = Some(self.target(directory));
         match self.judge(directory.name(), &host.names("").await?) {
-            Found::Nothing => return Ok(DirectoryMoved { to: None, already: false }),
-            Found::Moved => return Ok(DirectoryMoved { to, already: true }),
-            Found::Both => {
+            MoveDecision::Nothing => return Ok(DirectoryMoved { to: None, already: false }),
+            MoveDecision::Moved => return Ok(DirectoryMoved { to, already: true }),
+            MoveDecision::Both => {
                 let message = format!(
                     "{directory} and {} both exist on {}: something was created there after the move; find out which \
                      is which, move one away by hand, then retry",
@@ -149,32 +149,32 @@ impl MoveDirectoryAside {
                 );
                 return Err(ActivityError::permanent("both-there", message));
             }
-            Found::ToMove => {}
+            MoveDecision::ToMove => {}
         }
         self.is_its_own(host, directory).await?;
         self.is_free(cx).await?;
         let (from, target) = (host.path(directory.name()), host.path(&self.target(directory.name())));
-        let ended = host.command(&["mv", "-T", "-n", &from, &target], Purpose::Act).await?;
+        let ended = host.command(&["mv", "-T", "-n", &from, &target], CommandEffect::Write).await?;
         // An `mv` that was not allowed to replace anything may say that all went well.
-        if self.judge(directory.name(), &host.names("").await?) == Found::Moved {
+        if self.judge(directory.name(), &host.names("").await?) == MoveDecision::Moved {
             return Ok(DirectoryMoved { to, already: false });
         }
-        let message = format!("{from} was not moved: mv ended with {}: {}; fix that, then retry", ended.code, ended.in_words());
+        let message = format!("{from} was not moved: mv ended with {}: {}; fix that, then retry", ended.code, ended.describe());
         Err(ActivityError::transient("not-moved", message))
     }
 
-    fn judge(&self, name: &str, names: &[String]) -> Found {
+    fn judge(&self, name: &str, names: &[String]) -> MoveDecision {
         let has = |wanted: &str| names.iter().any(|name| name == wanted);
         match (has(name), has(&self.target(name))) {
-            (false, false) => Found::Nothing,
-            (true, false) => Found::ToMove,
-            (false, true) => Found::Moved,
-            (true, true) => Found::Both,
+            (false, false) => MoveDecision::Nothing,
+            (true, false) => MoveDecision::ToMove,
+            (false, true) => MoveDecision::Moved,
+            (true, true) => MoveDecision::Both,
         }
     }
 
     /// Whether the databases were made for this host: those of another one on it are a sign that it is the wrong one.
-    async fn is_its_own(&self, host: &Host<'_>, directory: &DatabaseDirectory) -> Result<(), ActivityError> {
+    async fn is_its_own(&self, host: &HostDisk<'_>, directory: &DatabaseDirectory) -> Result<(), ActivityError> {
         let names = host.names(directory.name()).await?;
         // A configured directory may be shared with other software, whose files must stay.
         if let Some(other) = names.iter().find(|name| directory.name() != "ovn" && !name.contains("ovn")) {
@@ -215,15 +215,15 @@ mod tests {
             namespace: OvnNamespace::default(),
             directory: None,
         };
-        let check = |names: &[&str], expect: Found| {
+        let check = |names: &[&str], expect: MoveDecision| {
             let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
             assert_eq!(aside.judge("ovn", &names), expect, "{names:?}");
         };
-        check(&[], Found::Nothing);
-        check(&["ovn"], Found::ToMove);
-        check(&["ovn", "ovn.windlass-r-0"], Found::ToMove);
-        check(&["ovn.windlass-r-1", "openvswitch"], Found::Moved);
-        check(&["ovn", "ovn.windlass-r-1"], Found::Both);
+        check(&[], MoveDecision::Nothing);
+        check(&["ovn"], MoveDecision::ToMove);
+        check(&["ovn", "ovn.windlass-r-0"], MoveDecision::ToMove);
+        check(&["ovn.windlass-r-1", "openvswitch"], MoveDecision::Moved);
+        check(&["ovn", "ovn.windlass-r-1"], MoveDecision::Both);
     }
 
     #[test]

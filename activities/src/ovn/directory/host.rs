@@ -1,26 +1,30 @@
 //! A node's disk, however it is reached: opened only if the node is the one that is meant, and closed on every ending.
 
 use windlass_cluster::Cluster;
-use windlass_cluster::command::Ended;
-use windlass_cluster::exec::Purpose;
+use windlass_cluster::command::CommandOutput;
+use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::hosts::HostAccess;
 use windlass_cluster::hosts::ssh::Ssh;
 use windlass_engine::{ActivityContext, ActivityError};
 
-use super::place::Place;
+use super::location::DiskLocation;
 use super::pod::HostPod;
 use super::{DatabaseDirectory, ssh};
 use crate::ovn::Database;
 
 /// A node's disk.
-pub(super) enum Host<'a> {
+pub(super) enum HostDisk<'a> {
     Pod(HostPod<'a>),
     Ssh(Ssh<'a>, &'a DatabaseDirectory),
 }
 
-impl<'a> Host<'a> {
+impl<'a> HostDisk<'a> {
     /// Nothing is reached yet.
-    pub(super) fn new(cx: &'a ActivityContext<Cluster>, place: Place<'a>, access: &'a HostAccess) -> Result<Self, ActivityError> {
+    pub(super) fn new(
+        cx: &'a ActivityContext<Cluster>,
+        place: DiskLocation<'a>,
+        access: &'a HostAccess,
+    ) -> Result<Self, ActivityError> {
         Ok(match access {
             HostAccess::Daemon => {
                 let message = "the database directory can only be reached through a pod or ssh; plan again";
@@ -32,7 +36,7 @@ impl<'a> Host<'a> {
     }
 
     /// Reaches the node and makes sure that it is the one at the address.
-    pub(super) async fn open(&self, place: Place<'_>) -> Result<(), ActivityError> {
+    pub(super) async fn open(&self, place: DiskLocation<'_>) -> Result<(), ActivityError> {
         match self {
             Self::Pod(pod) => pod.open().await,
             Self::Ssh(ssh, _) => ssh::check(ssh, place).await,
@@ -48,10 +52,10 @@ impl<'a> Host<'a> {
     }
 
     /// Runs a command there; no shell of ours reads it.
-    pub(super) async fn command(&self, words: &[&str], purpose: Purpose) -> Result<Ended, ActivityError> {
+    pub(super) async fn command(&self, words: &[&str], effect: CommandEffect) -> Result<CommandOutput, ActivityError> {
         match self {
-            Self::Pod(pod) => pod.command(words, purpose).await,
-            Self::Ssh(ssh, _) => ssh.command(words, purpose).await,
+            Self::Pod(pod) => pod.command(words, effect).await,
+            Self::Ssh(ssh, _) => ssh.command(words, effect).await,
         }
     }
 
@@ -67,14 +71,14 @@ impl<'a> Host<'a> {
     /// The names in a directory in the parent directory, which itself may be missing.
     pub(super) async fn names(&self, directory: &str) -> Result<Vec<String>, ActivityError> {
         let path = self.path(directory);
-        let listed = self.command(&["ls", "-1A", &path], Purpose::Look).await?;
+        let listed = self.command(&["ls", "-1A", &path], CommandEffect::Read).await?;
         if listed.code == 0 {
             return Ok(String::from_utf8_lossy(&listed.stdout).lines().map(str::to_owned).collect());
         }
-        if matches!(self, Self::Ssh(..)) && self.command(&["test", "-e", &path], Purpose::Look).await?.code == 1 {
+        if matches!(self, Self::Ssh(..)) && self.command(&["test", "-e", &path], CommandEffect::Read).await?.code == 1 {
             return Ok(Vec::new());
         }
-        Err(ActivityError::transient("not-listed", format!("{path} can't be listed: {}", listed.in_words())))
+        Err(ActivityError::transient("not-listed", format!("{path} can't be listed: {}", listed.describe())))
     }
 
     /// The raft addresses that the database files in the directory were made for, as far as they tell.
@@ -82,9 +86,9 @@ impl<'a> Host<'a> {
         let mut owners = Vec::new();
         for database in Database::BOTH.into_iter().filter(|database| names.iter().any(|name| name == database.file())) {
             let file = self.path(&format!("{directory}/{}", database.file()));
-            let told = self.command(&["ovsdb-tool", "db-local-address", &file], Purpose::Look).await?;
-            if told.code == 0 {
-                owners.push(String::from_utf8_lossy(&told.stdout).trim().to_owned());
+            let output = self.command(&["ovsdb-tool", "db-local-address", &file], CommandEffect::Read).await?;
+            if output.code == 0 {
+                owners.push(String::from_utf8_lossy(&output.stdout).trim().to_owned());
             }
         }
         Ok(owners)

@@ -8,7 +8,7 @@ use windlass_cluster::views::{DeploymentMounts, PodMounts};
 use windlass_engine::ActivityError;
 
 use crate::ovn::OvnNamespace;
-use crate::ovn::look::CENTRAL;
+use crate::ovn::observe::CENTRAL;
 
 const MOUNT: &str = "/etc/ovn";
 

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
-use windlass_cluster::command::Ended;
-use windlass_cluster::exec::{Exec, Purpose};
+use windlass_cluster::command::CommandOutput;
+use windlass_cluster::exec::{CommandEffect, Exec};
 use windlass_cluster::text::hex;
 use windlass_cluster::views::{Pod, View as _};
 use windlass_cluster::{CallError, Cluster};
 use windlass_engine::{ActivityContext, ActivityError};
 
-use super::place::Place;
+use super::location::DiskLocation;
 use crate::ovn::rollout::troubles;
 
 /// The image is on the node already, as a rule; if not, it is pulled, perhaps over a slow line. Shorter than an attempt may take, and
@@ -25,8 +25,8 @@ const LIFE_SECONDS: u32 = 600;
 /// Each command is one look or one step.
 const COMMAND_LIMIT: Duration = Duration::from_secs(20);
 /// A directory with thousands of names.
-const MOST_BYTES: u64 = 256 << 10;
-const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
+const MAX_BYTES: u64 = 256 << 10;
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a deletion is tried: whoever can't be reached three times is left to the next attempt.
 const DELETIONS: u32 = 3;
 
@@ -39,7 +39,7 @@ const STEP: &str = "windlass.dev/step";
 
 pub(super) struct HostPod<'a> {
     cx: &'a ActivityContext<Cluster>,
-    place: Place<'a>,
+    place: DiskLocation<'a>,
     image: &'a str,
     name: String,
 }
@@ -48,7 +48,7 @@ impl<'a> HostPod<'a> {
     /// Where the pod mounts the parent of the databases' directory.
     pub(super) const MOUNTED: &'static str = "/host/origin";
 
-    pub(super) fn new(cx: &'a ActivityContext<Cluster>, place: Place<'a>, image: &'a str) -> Self {
+    pub(super) fn new(cx: &'a ActivityContext<Cluster>, place: DiskLocation<'a>, image: &'a str) -> Self {
         let attempt = cx.attempt();
         // The same for each attempt of a step, so that the next one finds what one before it left.
         let seed = format!("{}/{}/{}", attempt.run, attempt.command.0, place.node);
@@ -81,10 +81,10 @@ impl<'a> HostPod<'a> {
         }
     }
 
-    pub(super) async fn command(&self, words: &[&str], purpose: Purpose) -> Result<Ended, ActivityError> {
+    pub(super) async fn command(&self, words: &[&str], effect: CommandEffect) -> Result<CommandOutput, ActivityError> {
         let (namespace, container) = (self.place.namespace.as_str(), CONTAINER);
-        let (limit, most_bytes) = (COMMAND_LIMIT, MOST_BYTES);
-        let exec = Exec { namespace, pod: &self.name, container, words, purpose, limit, most_bytes };
+        let (limit, max_bytes) = (COMMAND_LIMIT, MAX_BYTES);
+        let exec = Exec { namespace, pod: &self.name, container, words, effect, limit, max_bytes };
         Ok(self.cx.world().exec(&exec).await?)
     }
 
@@ -122,7 +122,7 @@ impl<'a> HostPod<'a> {
                     return Err(ActivityError { message, ..error });
                 }
             }
-            self.cx.sleep(BETWEEN_LOOKS).await;
+            self.cx.sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -144,7 +144,7 @@ impl<'a> HostPod<'a> {
                 let message = format!("pod {} in {namespace} is not gone yet; is {} up?", self.name, self.place.node);
                 return Err(ActivityError::transient("host-pod-left", message));
             }
-            self.cx.sleep(BETWEEN_LOOKS).await;
+            self.cx.sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -167,7 +167,7 @@ impl<'a> HostPod<'a> {
                 return Err(ActivityError::transient("host-pod-stuck", message));
             }
             self.cx.progress(format!("waiting for a pod on {}: {why}", self.place.node));
-            self.cx.sleep(BETWEEN_LOOKS).await;
+            self.cx.sleep(POLL_INTERVAL).await;
         }
     }
 

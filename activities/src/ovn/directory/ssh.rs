@@ -3,24 +3,24 @@
 use std::net::IpAddr;
 
 use windlass_cluster::command::tail;
-use windlass_cluster::exec::Purpose;
+use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::hosts::ssh::Ssh;
 use windlass_engine::ActivityError;
 
-use super::place::Place;
+use super::location::DiskLocation;
 
 /// Asks the host for its own addresses: a route or a table of hosts may lead elsewhere.
-pub(super) async fn check(ssh: &Ssh<'_>, place: Place<'_>) -> Result<(), ActivityError> {
-    let mut told = ssh.command(&["hostname", "-I"], Purpose::Look).await?;
-    if told.code != 0 {
-        told = ssh.command(&["ip", "-o", "addr"], Purpose::Look).await?;
+pub(super) async fn check(ssh: &Ssh<'_>, place: DiskLocation<'_>) -> Result<(), ActivityError> {
+    let mut output = ssh.command(&["hostname", "-I"], CommandEffect::Read).await?;
+    if output.code != 0 {
+        output = ssh.command(&["ip", "-o", "addr"], CommandEffect::Read).await?;
     }
-    let own = addresses(&String::from_utf8_lossy(&told.stdout));
+    let own = addresses(&String::from_utf8_lossy(&output.stdout));
     if own.contains(&place.address) {
         return Ok(());
     }
     let own: Vec<String> = own.iter().map(ToString::to_string).collect();
-    let own = if own.is_empty() { tail(&told.in_words()).to_owned() } else { own.join(", ") };
+    let own = if own.is_empty() { tail(&output.describe()).to_owned() } else { own.join(", ") };
     Err(place.wrong(&format!("over ssh it reports these addresses: {own}")))
 }
 

@@ -12,7 +12,7 @@ use crate::ovn::rbac::{DELETE_POD, LIST_PODS};
 use crate::rbac::Permission;
 
 /// A request that was on its way when its attempt was broken off arrives within seconds.
-const BETWEEN_LOOKS: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How often in a row none must be seen.
 const SAMPLES: u32 = 2;
 /// A pod that is killed at once is gone at once, if its node lives.
@@ -74,7 +74,7 @@ impl Activity for SweepHostPods {
                 return Ok(HostPodsSwept { deleted });
             }
             still_there(&cx, &pods, until)?;
-            cx.sleep(BETWEEN_LOOKS).await;
+            cx.sleep(POLL_INTERVAL).await;
         }
     }
 }

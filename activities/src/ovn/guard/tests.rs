@@ -1,11 +1,19 @@
-use super::super::fixtures::{Is, address, answers, edit, raft};
-use super::super::raft::{Answer, Said};
-use super::super::status::Phase;
+use super::super::fixtures::{MemberFixture, address, answers, edit, raft};
+use super::super::raft::{PodReport, StatusResponse};
+use super::super::status::ChangePhase;
 use super::super::{Database, Raft};
 use super::*;
 
-const STATES: [Is; 8] =
-    [Is::Leading, Is::Following, Is::Lagging(5000), Is::Seeking, Is::Cut, Is::Silent, Is::Foreign, Is::Leaving];
+const STATES: [MemberFixture; 8] = [
+    MemberFixture::Leading,
+    MemberFixture::Following,
+    MemberFixture::Lagging(5000),
+    MemberFixture::Seeking,
+    MemberFixture::Cut,
+    MemberFixture::Silent,
+    MemberFixture::Foreign,
+    MemberFixture::Leaving,
+];
 
 /// Every raft of up to five members in any states, and every act on it: what is allowed leaves a quorum of members that are alive.
 /// The numbers are counted here anew, from the states and not from what the guard is shown. Each raft is judged twice, the second time
@@ -27,7 +35,7 @@ fn whatever_is_allowed_leaves_a_quorum_alive() {
 }
 
 /// Every member in every state; the last of five in the first three only, to keep their number in bounds.
-fn cases(members: usize) -> Vec<Vec<Is>> {
+fn cases(members: usize) -> Vec<Vec<MemberFixture>> {
     let mut cases = vec![Vec::new()];
     for member in 1..=members {
         let states = if member == 5 { &STATES[..3] } else { &STATES[..] };
@@ -36,15 +44,16 @@ fn cases(members: usize) -> Vec<Vec<Is>> {
     cases
 }
 
-fn every_act(states: &[Is], raft: &Raft) -> u32 {
-    let (members, leader) = (states.len(), states.iter().position(|is| *is == Is::Leading));
-    let alive = |at: usize| leader.is_some() && (leader == Some(at) || states[at] == Is::Following);
+fn every_act(states: &[MemberFixture], raft: &Raft) -> u32 {
+    let (members, leader) = (states.len(), states.iter().position(|is| *is == MemberFixture::Leading));
+    let alive = |at: usize| leader.is_some() && (leader == Some(at) || states[at] == MemberFixture::Following);
     // Who lags has a vote for its leader all the same; it is not counted on afterwards.
-    let following = (0..members).filter(|at| alive(*at) || (leader.is_some() && matches!(states[*at], Is::Lagging(_)))).count();
+    let following =
+        (0..members).filter(|at| alive(*at) || (leader.is_some() && matches!(states[*at], MemberFixture::Lagging(_)))).count();
     let without = |gone: usize| (0..members).filter(|at| *at != gone && alive(*at)).count();
     let all = (0..members).all(alive);
     let mut allowed = 0;
-    let mut check = |act: Act, safe: bool, outage: bool| {
+    let mut check = |act: DisruptiveAction, safe: bool, outage: bool| {
         if let Ok(evidence) = allow(raft, act) {
             allowed += 1;
             assert!(safe, "{act} was allowed for {states:?}: {}", evidence.text);
@@ -53,52 +62,65 @@ fn every_act(states: &[Is], raft: &Raft) -> u32 {
     };
     for gone in 0..members {
         let at = address(u8::try_from(gone).unwrap() + 1);
-        check(Act::Kick { address: at }, members > 1 && following > members / 2 && without(gone) > (members - 1) / 2, false);
+        check(
+            DisruptiveAction::Kick { address: at },
+            members > 1 && following > members / 2 && without(gone) > (members - 1) / 2,
+            false,
+        );
         let restart = if members > 2 { without(gone) > members / 2 } else { all };
-        check(Act::RestartOne { address: at }, restart, members <= 2);
-        check(Act::Delete { address: at }, false, false);
-        check(Act::MoveDirectory { address: at }, false, false);
+        check(DisruptiveAction::RestartOne { address: at }, restart, members <= 2);
+        check(DisruptiveAction::Delete { address: at }, false, false);
+        check(DisruptiveAction::MoveDirectory { address: at }, false, false);
     }
-    check(Act::RestartAll, all, members <= 2);
+    check(DisruptiveAction::RestartAll, all, members <= 2);
     allowed
 }
 
 /// Seen to fail with every trouble forbidding every act, and with the quorum of those before needed of those after.
 #[test]
 fn what_must_be_possible_is_allowed() {
-    use Is::{Cut, Following as F, Foreign, Leading as L, Seeking, Silent};
-    let check = |states: &[Is], act: Act| assert_eq!(allow(&raft(states), act).err(), None, "{act} for {states:?}");
+    use MemberFixture::{Cut, Following as F, Foreign, Leading as L, Seeking, Silent};
+    let check = |states: &[MemberFixture], act: DisruptiveAction| {
+        assert_eq!(allow(&raft(states), act).err(), None, "{act} for {states:?}")
+    };
     for member in 1..=3 {
-        check(&[L, F, F], Act::Kick { address: address(member) });
-        check(&[L, F, F], Act::RestartOne { address: address(member) });
+        check(&[L, F, F], DisruptiveAction::Kick { address: address(member) });
+        check(&[L, F, F], DisruptiveAction::RestartOne { address: address(member) });
     }
     for gone in [Silent, Cut, Seeking, Foreign] {
-        check(&[L, F, gone], Act::Kick { address: address(3) });
-        check(&[L, F, F, gone], Act::Kick { address: address(4) });
+        check(&[L, F, gone], DisruptiveAction::Kick { address: address(3) });
+        check(&[L, F, F, gone], DisruptiveAction::Kick { address: address(4) });
     }
-    check(&[L, F, F, F], Act::Kick { address: address(1) });
-    check(&[L, F, F], Act::RestartAll);
-    check(&[L, F], Act::RestartAll);
-    check(&[L, F], Act::Kick { address: address(2) });
+    check(&[L, F, F, F], DisruptiveAction::Kick { address: address(1) });
+    check(&[L, F, F], DisruptiveAction::RestartAll);
+    check(&[L, F], DisruptiveAction::RestartAll);
+    check(&[L, F], DisruptiveAction::Kick { address: address(2) });
     // A pod that was taken out runs on and serves nothing; that is no member's trouble.
     let mut answers = answers(&[L, F]);
-    answers.push(Answer { said: Said::NotServed, pod: "rest".to_owned(), address: Some(address(9)), runs: true });
+    answers.push(StatusResponse { said: PodReport::NotServed, pod: "rest".to_owned(), address: Some(address(9)), runs: true });
     let raft_of_two = Raft::of(Database::Northbound, &answers);
-    for act in [Act::RestartAll, Act::RestartOne { address: address(2) }, Act::Delete { address: address(9) }] {
+    for act in [
+        DisruptiveAction::RestartAll,
+        DisruptiveAction::RestartOne { address: address(2) },
+        DisruptiveAction::Delete { address: address(9) },
+    ] {
         assert_eq!(allow(&raft_of_two, act).err(), None, "{act}");
     }
-    check(&[L, F, F], Act::Delete { address: address(9) });
-    check(&[L, F, F], Act::MoveDirectory { address: address(9) });
+    check(&[L, F, F], DisruptiveAction::Delete { address: address(9) });
+    check(&[L, F, F], DisruptiveAction::MoveDirectory { address: address(9) });
 }
 
 /// Seen to fail with no leader needed, and with no cluster id needed.
 #[test]
 fn what_is_not_known_is_no() {
-    let whole = raft(&[Is::Leading, Is::Following, Is::Following]);
+    let whole = raft(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following]);
     let (member, other) = (address(3), address(9));
-    for act in
-        [Act::Kick { address: member }, Act::RestartOne { address: member }, Act::RestartAll, Act::Delete { address: other }]
-    {
+    for act in [
+        DisruptiveAction::Kick { address: member },
+        DisruptiveAction::RestartOne { address: member },
+        DisruptiveAction::RestartAll,
+        DisruptiveAction::Delete { address: other },
+    ] {
         assert_eq!(allow(&whole, act).err(), None, "{act}");
         assert!(allow(&Raft { leader: None, ..whole.clone() }, act).is_err(), "{act} without a leader");
         assert!(allow(&Raft { cluster: None, ..whole.clone() }, act).is_err(), "{act} without a cluster");
@@ -107,14 +129,14 @@ fn what_is_not_known_is_no() {
 
 #[test]
 fn a_refusal_says_all_that_stands_in_the_way() {
-    use Is::{Following as F, Lagging, Leading as L, Silent};
-    let refusal = |states: &[Is], act: Act| allow(&raft(states), act).unwrap_err().to_string();
-    let check = |states: &[Is], act: Act, expect: &str| assert_eq!(refusal(states, act), expect);
+    use MemberFixture::{Following as F, Lagging, Leading as L, Silent};
+    let refusal = |states: &[MemberFixture], act: DisruptiveAction| allow(&raft(states), act).unwrap_err().to_string();
+    let check = |states: &[MemberFixture], act: DisruptiveAction, expect: &str| assert_eq!(refusal(states, act), expect);
     let begin = "it is not safe to";
     let id = "cluster af0d3812-a907-40a2-b06c-26573f91e464, term 5";
     check(
         &[L, Silent, F],
-        Act::Kick { address: address(3) },
+        DisruptiveAction::Kick { address: address(3) },
         &format!(
             "{begin} remove 172.18.0.5 (northbound database): 172.18.0.4 (2222) does not answer: pod ovn-central-2: no answer \
              within 10 s; 1 of 2 members would be alive and caught up afterwards, but 2 are needed; seen: {id}: 172.18.0.3 \
@@ -123,14 +145,14 @@ fn a_refusal_says_all_that_stands_in_the_way() {
     );
     check(
         &[L],
-        Act::Kick { address: address(1) },
+        DisruptiveAction::Kick { address: address(1) },
         &format!(
             "{begin} remove 172.18.0.3 (northbound database): it is the only member: it would leave its own cluster; seen: {id}: 172.18.0.3 (1111) leads"
         ),
     );
     check(
         &[L, Lagging(5000)],
-        Act::RestartAll,
+        DisruptiveAction::RestartAll,
         &format!(
             "{begin} restart the members one after the other (northbound database): 172.18.0.4 (2222) is 5000 entries behind the \
              leader; every member must be alive and caught up, and 172.18.0.4 (2222) is not; seen: {id}: \
@@ -139,7 +161,7 @@ fn a_refusal_says_all_that_stands_in_the_way() {
     );
     check(
         &[L, F, F],
-        Act::Delete { address: address(2) },
+        DisruptiveAction::Delete { address: address(2) },
         &format!(
             "{begin} delete the pod at 172.18.0.4 (northbound database): 172.18.0.4 (2222) is a member: it must be removed \
              first; seen: {id}: 172.18.0.3 (1111) leads, 172.18.0.4 (2222) follows, 172.18.0.5 (3333) follows"
@@ -150,22 +172,26 @@ fn a_refusal_says_all_that_stands_in_the_way() {
 /// Seen to fail with every trouble tolerated, and with changes tolerated when they are about the server that is to be taken out.
 #[test]
 fn nothing_else_is_done_while_members_change() {
-    let check = |change: &dyn Fn(&mut [Answer])| {
-        let mut answers = answers(&[Is::Leading, Is::Following, Is::Following]);
+    let check = |change: &dyn Fn(&mut [StatusResponse])| {
+        let mut answers = answers(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following]);
         change(&mut answers);
         let raft = Raft::of(Database::Northbound, &answers);
-        for act in [Act::Kick { address: address(3) }, Act::RestartOne { address: address(3) }, Act::RestartAll] {
+        for act in [
+            DisruptiveAction::Kick { address: address(3) },
+            DisruptiveAction::RestartOne { address: address(3) },
+            DisruptiveAction::RestartAll,
+        ] {
             assert!(allow(&raft, act).is_err(), "{act}: {:?}", raft.troubles);
         }
     };
-    check(&|answers| edit(answers, 1, |status| status.servers[2].phase = Some(Phase::Removing)));
+    check(&|answers| edit(answers, 1, |status| status.servers[2].phase = Some(ChangePhase::Removing)));
     check(&|answers| edit(answers, 1, |status| status.not_committed = 1));
     check(&|answers| edit(answers, 1, |status| status.election_timer_next = Some(std::time::Duration::from_secs(9))));
     check(&|answers| {
-        let change = super::super::Change {
+        let change = super::super::PendingMemberChange {
             server: "abcd".to_owned(),
             address: "tcp:[172.18.0.9]:6643".to_owned(),
-            phase: Phase::CatchUp,
+            phase: ChangePhase::CatchUp,
         };
         edit(answers, 1, |status| status.changes.push(change));
     });

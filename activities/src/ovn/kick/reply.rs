@@ -1,10 +1,10 @@
 //! What a server says when it is told to take another one out.
 
-use windlass_cluster::command::Ended;
+use windlass_cluster::command::CommandOutput;
 
 /// What an answer means.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Reply {
+pub(super) enum KickReply {
     /// The removal is under way, or done.
     Under(String),
     /// Nothing was done; another attempt may do it.
@@ -19,27 +19,27 @@ pub(super) enum Reply {
 const UNREACHED: i32 = 1;
 const ANSWERED_ERROR: i32 = 2;
 
-pub(super) fn read(ended: &Ended) -> Reply {
+pub(super) fn read(ended: &CommandOutput) -> KickReply {
     let (stdout, stderr) = (String::from_utf8_lossy(&ended.stdout), String::from_utf8_lossy(&ended.stderr));
-    let said = ended.in_words();
+    let said = ended.describe();
     // After the server's own words comes a line of ovn-appctl.
     let (first, rest) = stderr.split_once('\n').unwrap_or((&stderr, ""));
     match ended.code {
         0 if stderr.is_empty() => match stdout.trim() {
-            "started removal" | "sent removal request to leader" => Reply::Under(said),
-            text if is_about_removal(text) && text.ends_with(" succeeded (already not in cluster)") => Reply::Under(said),
-            _ => Reply::Unclear(said),
+            "started removal" | "sent removal request to leader" => KickReply::Under(said),
+            text if is_about_removal(text) && text.ends_with(" succeeded (already not in cluster)") => KickReply::Under(said),
+            _ => KickReply::Unclear(said),
         },
         ANSWERED_ERROR if stdout.is_empty() && rest.trim_end().ends_with(": server returned an error") => match first {
-            "unknown server" | "failed to send removal request" => Reply::NotDone(said),
-            text if is_about_removal(text) && text.ends_with(" failed (committing)") => Reply::NotDone(said),
-            text if is_about_removal(text) && text.ends_with(" failed (in progress)") => Reply::Under(said),
-            text if is_about_removal(text) && text.ends_with(" failed (empty)") => Reply::Refused(said),
-            "unknown cluster" => Reply::Refused(said),
-            _ => Reply::Unclear(said),
+            "unknown server" | "failed to send removal request" => KickReply::NotDone(said),
+            text if is_about_removal(text) && text.ends_with(" failed (committing)") => KickReply::NotDone(said),
+            text if is_about_removal(text) && text.ends_with(" failed (in progress)") => KickReply::Under(said),
+            text if is_about_removal(text) && text.ends_with(" failed (empty)") => KickReply::Refused(said),
+            "unknown cluster" => KickReply::Refused(said),
+            _ => KickReply::Unclear(said),
         },
-        UNREACHED if stdout.is_empty() && stderr.contains("ovn-appctl: cannot connect to ") => Reply::NotDone(said),
-        _ => Reply::Unclear(said),
+        UNREACHED if stdout.is_empty() && stderr.contains("ovn-appctl: cannot connect to ") => KickReply::NotDone(said),
+        _ => KickReply::Unclear(said),
     }
 }
 
@@ -56,12 +56,12 @@ mod tests {
     #[test]
     fn every_answer_has_one_meaning() {
         let check = |code: i32, stdout: &str, stderr: &str, expect: &str| {
-            let read = read(&Ended { stdout: stdout.into(), stderr: stderr.into(), code });
+            let read = read(&CommandOutput { stdout: stdout.into(), stderr: stderr.into(), code });
             let sort = match read {
-                Reply::Under(_) => "under",
-                Reply::NotDone(_) => "not done",
-                Reply::Refused(_) => "refused",
-                Reply::Unclear(_) => "unclear",
+                KickReply::Under(_) => "under",
+                KickReply::NotDone(_) => "not done",
+                KickReply::Refused(_) => "refused",
+                KickReply::Unclear(_) => "unclear",
             };
             assert_eq!(sort, expect, "{code} {stdout:?} {stderr:?}");
         };

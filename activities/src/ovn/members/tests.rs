@@ -1,5 +1,5 @@
-use super::super::fixtures::{CLUSTER, Is, address, answers, raft};
-use super::super::raft::Said;
+use super::super::fixtures::{CLUSTER, MemberFixture, address, answers, raft};
+use super::super::raft::PodReport;
 use super::*;
 
 fn wait(members: u8) -> AwaitMembers {
@@ -19,13 +19,13 @@ fn at(seconds: i64) -> Timestamp {
 /// out held against the others.
 #[test]
 fn members_agree_or_it_is_said_why_not() {
-    use Is::{Cut, Following as F, Lagging, Leading as L, Silent};
-    let check = |wait: &AwaitMembers, states: &[Is], expect: &str| {
+    use MemberFixture::{Cut, Following as F, Lagging, Leading as L, Silent};
+    let check = |wait: &AwaitMembers, states: &[MemberFixture], expect: &str| {
         let known = Raft::of_cluster(Database::Northbound, Some(CLUSTER), &answers(states));
         let text = match judge(wait, &known) {
-            Verdict::Met(text) => format!("met: {text}"),
-            Verdict::NotYet(text) => format!("not yet: {text}"),
-            Verdict::Failed(error) => format!("failed: {error}"),
+            MembershipVerdict::Met(text) => format!("met: {text}"),
+            MembershipVerdict::NotYet(text) => format!("not yet: {text}"),
+            MembershipVerdict::Failed(error) => format!("failed: {error}"),
         };
         assert!(text.starts_with(expect), "{states:?}: {text}");
     };
@@ -46,28 +46,30 @@ fn members_agree_or_it_is_said_why_not() {
     check(&wait(3), &[F, F, F], "not yet: there is no leader");
     check(
         &wait(3),
-        &[L, F, Is::Foreign],
+        &[L, F, MemberFixture::Foreign],
         "failed: pod ovn-central-3 at 172.18.0.5 belongs to another cluster, bbbb3812-a907-40a2-b06c-26573f91e464: it created \
          its own, and the northbound database is cluster af0d3812-a907-40a2-b06c-26573f91e464. Clients",
     );
     let mut two = answers(&[L, F]);
-    two.push(answers(&[Silent, Silent, Is::Foreign]).remove(2));
+    two.push(answers(&[Silent, Silent, MemberFixture::Foreign]).remove(2));
     let known = Raft::of_cluster(Database::Northbound, Some(CLUSTER), &two);
-    assert!(matches!(judge(&wait(2), &known), Verdict::Met(_)), "{:?}", known.troubles);
+    assert!(matches!(judge(&wait(2), &known), MembershipVerdict::Met(_)), "{:?}", known.troubles);
     // The pod of a server that was taken out runs on for a while.
-    two[2].said = Said::NotServed;
+    two[2].said = PodReport::NotServed;
     let known = Raft::of_cluster(Database::Northbound, Some(CLUSTER), &two);
-    assert!(!known.troubles.is_empty() && matches!(judge(&wait(2), &known), Verdict::Met(_)), "{:?}", known.troubles);
+    assert!(!known.troubles.is_empty() && matches!(judge(&wait(2), &known), MembershipVerdict::Met(_)), "{:?}", known.troubles);
 }
 
 /// Seen to fail with one look enough, and with the time without a leader counted from the first look.
 #[test]
 fn a_row_of_looks_decides() {
-    let (whole, leaderless) =
-        (raft(&[Is::Leading, Is::Following, Is::Following]), raft(&[Is::Following, Is::Following, Is::Following]));
-    let mut watch = Watch::default();
-    let says = |verdict: Verdict| {
-        let Verdict::NotYet(text) = verdict else { panic!("{verdict:?}") };
+    let (whole, leaderless) = (
+        raft(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following]),
+        raft(&[MemberFixture::Following, MemberFixture::Following, MemberFixture::Following]),
+    );
+    let mut watch = MembershipTracker::default();
+    let says = |verdict: MembershipVerdict| {
+        let MembershipVerdict::NotYet(text) = verdict else { panic!("{verdict:?}") };
         text
     };
     assert!(says(watch.take(&wait(3), &whole, at(0))).starts_with("the members agree, checking once more"));
@@ -79,6 +81,6 @@ fn a_row_of_looks_decides() {
         "{long}"
     );
     assert!(says(watch.take(&wait(3), &whole, at(112))).starts_with("the members agree, checking once more"));
-    assert!(matches!(watch.take(&wait(3), &whole, at(114)), Verdict::Met(_)));
+    assert!(matches!(watch.take(&wait(3), &whole, at(114)), MembershipVerdict::Met(_)));
     assert!(says(watch.take(&wait(3), &leaderless, at(116))).starts_with("there is no leader"));
 }

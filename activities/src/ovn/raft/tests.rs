@@ -1,13 +1,13 @@
 use std::time::Duration;
 
-use super::super::fixtures::{CLUSTER, Is, OTHER, address, answers, edit, id, pod, raft_address};
-use super::super::status::{Change, Phase};
+use super::super::fixtures::{CLUSTER, MemberFixture, OTHER, address, answers, edit, id, pod, raft_address};
+use super::super::status::{ChangePhase, PendingMemberChange};
 use super::*;
 
-const WHOLE: [Is; 3] = [Is::Leading, Is::Following, Is::Following];
+const WHOLE: [MemberFixture; 3] = [MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following];
 
 /// A raft of three that is whole, changed: its troubles, one a line.
-fn told(change: impl FnOnce(&mut Vec<Answer>)) -> (Raft, Vec<String>) {
+fn told(change: impl FnOnce(&mut Vec<StatusResponse>)) -> (Raft, Vec<String>) {
     let mut answers = answers(&WHOLE);
     change(&mut answers);
     let raft = Raft::of(Database::Northbound, &answers);
@@ -15,8 +15,8 @@ fn told(change: impl FnOnce(&mut Vec<Answer>)) -> (Raft, Vec<String>) {
     (raft, lines)
 }
 
-fn silent(answers: &mut [Answer], member: u8) {
-    answers[usize::from(member) - 1].said = Said::Nothing("no answer within 10 s".to_owned());
+fn silent(answers: &mut [StatusResponse], member: u8) {
+    answers[usize::from(member) - 1].said = PodReport::Nothing("no answer within 10 s".to_owned());
 }
 
 #[test]
@@ -26,7 +26,7 @@ fn a_whole_raft_has_no_troubles() {
     assert!(raft.is_whole());
     assert_eq!((raft.cluster, raft.term, raft.leader, raft.election_timer_ms), (Some(CLUSTER), 5, Some(address(1)), 5000));
     assert_eq!(
-        raft.in_words(),
+        raft.describe(),
         "cluster af0d3812-a907-40a2-b06c-26573f91e464, term 5: 172.18.0.3 (1111) leads, 172.18.0.4 (2222) follows, 172.18.0.5 (3333) follows"
     );
     let third = raft.at(address(3)).unwrap();
@@ -36,30 +36,31 @@ fn a_whole_raft_has_no_troubles() {
 /// Seen to fail with each of the checks left out, one at a time.
 #[test]
 fn everything_that_is_not_as_it_should_be_is_told() {
-    let check = |change: &dyn Fn(&mut Vec<Answer>), expect: &[&str]| {
+    let check = |change: &dyn Fn(&mut Vec<StatusResponse>), expect: &[&str]| {
         let (raft, troubles) = told(|answers| change(answers));
         assert_eq!(troubles, expect);
         assert!(!raft.is_whole());
     };
-    let of =
-        |member: u8, change: &'static dyn Fn(&mut RaftStatus)| move |answers: &mut Vec<Answer>| edit(answers, member, change);
+    let of = |member: u8, change: &'static dyn Fn(&mut RaftStatus)| {
+        move |answers: &mut Vec<StatusResponse>| edit(answers, member, change)
+    };
     check(&|answers| silent(answers, 3), &["172.18.0.5 (3333) does not answer: pod ovn-central-3: no answer within 10 s"]);
     check(
         &|answers| drop(answers.pop()),
         &["172.18.0.5 (3333) does not answer: no pod of ovn-central is at tcp:[172.18.0.5]:6643"],
     );
     check(
-        &|answers| answers[2].said = Said::NotServed,
+        &|answers| answers[2].said = PodReport::NotServed,
         &["172.18.0.5 (3333) does not answer: pod ovn-central-3: it does not serve the database: it was removed, or can't \
              read its file"],
     );
     check(&of(3, &|s| s.membership = Membership::Failed), &["172.18.0.5 (3333) reports that it has failed"]);
     check(&of(3, &|s| s.membership = Membership::Leaving), &["172.18.0.5 (3333) is asking to leave"]);
-    check(&of(3, &|s| s.leader = Who::Unknown), &["172.18.0.5 (3333) is looking for a leader"]);
+    check(&of(3, &|s| s.leader = ServerRef::Unknown), &["172.18.0.5 (3333) is looking for a leader"]);
     check(&of(3, &|s| s.term = 4), &["172.18.0.5 (3333) follows 1111, in term 4"]);
     check(&of(3, &|s| s.term = 6), &["172.18.0.5 is in term 6, the leader in 5", "172.18.0.5 (3333) follows 1111, in term 6"]);
     check(
-        &of(3, &|s| (s.role, s.leader) = (Role::Leader, Who::Oneself)),
+        &of(3, &|s| (s.role, s.leader) = (Role::Leader, ServerRef::Oneself)),
         &["172.18.0.5 claims to lead in term 5, but only 1 of 3 members follow it", "172.18.0.5 (3333) claims to lead in term 5"],
     );
 }
@@ -67,9 +68,11 @@ fn everything_that_is_not_as_it_should_be_is_told() {
 /// As above.
 #[test]
 fn what_only_two_of_them_know_is_told() {
-    let check = |change: &dyn Fn(&mut Vec<Answer>), expect: &[&str]| assert_eq!(told(|answers| change(answers)).1, expect);
-    let of =
-        |member: u8, change: &'static dyn Fn(&mut RaftStatus)| move |answers: &mut Vec<Answer>| edit(answers, member, change);
+    let check =
+        |change: &dyn Fn(&mut Vec<StatusResponse>), expect: &[&str]| assert_eq!(told(|answers| change(answers)).1, expect);
+    let of = |member: u8, change: &'static dyn Fn(&mut RaftStatus)| {
+        move |answers: &mut Vec<StatusResponse>| edit(answers, member, change)
+    };
     check(
         &of(1, &|s| s.servers[2].heard_ago = Some(Duration::from_millis(5001))),
         &["172.18.0.5 (3333) was last heard by the leader 5001 ms ago"],
@@ -94,7 +97,7 @@ fn what_only_two_of_them_know_is_told() {
         &["172.18.0.5 (3333) has no connection to 172.18.0.3 (1111)"],
     );
     check(
-        &of(1, &|s| s.servers[2].phase = Some(Phase::Removing)),
+        &of(1, &|s| s.servers[2].phase = Some(ChangePhase::Removing)),
         &["3333 at tcp:[172.18.0.5]:6643 is being removed (says 172.18.0.3)"],
     );
     check(
@@ -103,7 +106,7 @@ fn what_only_two_of_them_know_is_told() {
     );
     check(
         &|answers| {
-            let Said::Status(_, storage) = &mut answers[2].said else { panic!("it says nothing") };
+            let PodReport::Status(_, storage) = &mut answers[2].said else { panic!("it says nothing") };
             "status: inconsistent".clone_into(storage);
         },
         &["the storage of 172.18.0.5 reports problems: \"status: inconsistent\""],
@@ -116,11 +119,17 @@ fn what_only_two_of_them_know_is_told() {
 
 #[test]
 fn a_server_that_is_coming_in_or_going_out_is_a_change() {
-    let adding = Change { server: "4444".to_owned(), address: raft_address(4), phase: Phase::CatchUp };
+    let adding = PendingMemberChange { server: "4444".to_owned(), address: raft_address(4), phase: ChangePhase::CatchUp };
     let (raft, troubles) = told(|answers| {
         edit(answers, 1, |status| status.changes.push(adding));
-        let mut joiner = super::super::fixtures::answers(&[Is::Silent, Is::Silent, Is::Silent, Is::Following]).remove(3);
-        if let Said::Status(status, _) = &mut joiner.said {
+        let mut joiner = super::super::fixtures::answers(&[
+            MemberFixture::Silent,
+            MemberFixture::Silent,
+            MemberFixture::Silent,
+            MemberFixture::Following,
+        ])
+        .remove(3);
+        if let PodReport::Status(status, _) = &mut joiner.said {
             status.membership = Membership::Joining { remotes: vec![raft_address(1)] };
             status.servers.clear();
         }
@@ -137,30 +146,33 @@ fn a_server_that_is_coming_in_or_going_out_is_a_change() {
 /// Seen to fail with any id that is told taken, and with foreign servers not named.
 #[test]
 fn another_cluster_is_told_from_the_right_one() {
-    let of = |states: &[Is], known: Option<Uuid>| Raft::of_cluster(Database::Northbound, known, &answers(states));
-    let foreign = of(&[Is::Leading, Is::Following, Is::Foreign], None);
+    let of = |states: &[MemberFixture], known: Option<Uuid>| Raft::of_cluster(Database::Northbound, known, &answers(states));
+    let foreign = of(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Foreign], None);
     assert_eq!((foreign.cluster, foreign.leader), (Some(CLUSTER), Some(address(1))));
     let text = "pod ovn-central-3 at 172.18.0.5 belongs to another cluster, bbbb3812-a907-40a2-b06c-26573f91e464: it created \
                 its own";
-    assert_eq!(foreign.troubles[0], Trouble { kind: TroubleKind::Foreign, concerns: vec![address(3)], text: text.to_owned() });
+    assert_eq!(
+        foreign.troubles[0],
+        RaftProblem { kind: RaftProblemKind::Foreign, concerns: vec![address(3)], text: text.to_owned() }
+    );
     // Two against two: only who knows the right one can tell.
-    let even = of(&[Is::Leading, Is::Foreign], None);
+    let even = of(&[MemberFixture::Leading, MemberFixture::Foreign], None);
     assert_eq!((even.cluster, even.leader, even.voters().count()), (None, None, 0));
-    assert_eq!(of(&[Is::Leading, Is::Foreign], Some(CLUSTER)).voters().count(), 2);
-    assert_eq!(of(&[Is::Foreign, Is::Foreign], Some(CLUSTER)).voters().count(), 0);
-    assert_eq!(of(&[Is::Foreign, Is::Foreign], None).cluster, Some(OTHER));
+    assert_eq!(of(&[MemberFixture::Leading, MemberFixture::Foreign], Some(CLUSTER)).voters().count(), 2);
+    assert_eq!(of(&[MemberFixture::Foreign, MemberFixture::Foreign], Some(CLUSTER)).voters().count(), 0);
+    assert_eq!(of(&[MemberFixture::Foreign, MemberFixture::Foreign], None).cluster, Some(OTHER));
 }
 
 /// Seen to fail with the claim alone enough.
 #[test]
 fn who_leads_has_a_majority_behind_it() {
-    let leader = |states: &[Is]| super::super::fixtures::raft(states).leader;
-    assert_eq!(leader(&[Is::Leading, Is::Following, Is::Silent]), Some(address(1)));
-    assert_eq!(leader(&[Is::Leading, Is::Silent, Is::Silent]), None);
-    assert_eq!(leader(&[Is::Leading, Is::Silent]), None);
-    assert_eq!(leader(&[Is::Leading, Is::Seeking, Is::Seeking]), None);
-    assert_eq!(leader(&[Is::Following, Is::Following, Is::Following]), None);
-    assert_eq!(leader(&[Is::Leading]), Some(address(1)));
+    let leader = |states: &[MemberFixture]| super::super::fixtures::raft(states).leader;
+    assert_eq!(leader(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent]), Some(address(1)));
+    assert_eq!(leader(&[MemberFixture::Leading, MemberFixture::Silent, MemberFixture::Silent]), None);
+    assert_eq!(leader(&[MemberFixture::Leading, MemberFixture::Silent]), None);
+    assert_eq!(leader(&[MemberFixture::Leading, MemberFixture::Seeking, MemberFixture::Seeking]), None);
+    assert_eq!(leader(&[MemberFixture::Following, MemberFixture::Following, MemberFixture::Following]), None);
+    assert_eq!(leader(&[MemberFixture::Leading]), Some(address(1)));
 }
 
 #[test]
@@ -169,7 +181,7 @@ fn who_lists_other_members_is_named() {
     let all = "1111 at tcp:[172.18.0.3]:6643, 2222 at tcp:[172.18.0.4]:6643, 3333 at tcp:[172.18.0.5]:6643";
     let two = "1111 at tcp:[172.18.0.3]:6643, 3333 at tcp:[172.18.0.5]:6643";
     assert_eq!(troubles, [format!("172.18.0.3 lists {all}; 172.18.0.5 lists {two}")]);
-    assert!(raft.troubles[0].kind == TroubleKind::Disagree && raft.troubles[0].is_only_about(&[address(3)]));
+    assert!(raft.troubles[0].kind == RaftProblemKind::Disagree && raft.troubles[0].is_only_about(&[address(3)]));
 }
 
 /// A host whose directory was emptied comes back under another id: it is not the member that the others list.
@@ -190,13 +202,19 @@ fn captures_of_real_servers_are_brought_together() {
     let answer = |pod: &str, text: &str| {
         let status = RaftStatus::parse(text).unwrap();
         let address = address_of(&status.address);
-        Answer { pod: pod.to_owned(), address, runs: true, said: Said::Status(Box::new(status), "status: ok\n".to_owned()) }
+        StatusResponse {
+            pod: pod.to_owned(),
+            address,
+            runs: true,
+            said: PodReport::Status(Box::new(status), "status: ok\n".to_owned()),
+        }
     };
     let told = |texts: &[&str]| {
-        let answers: Vec<Answer> = texts.iter().enumerate().map(|(at, text)| answer(&format!("pod-{at}"), text)).collect();
+        let answers: Vec<StatusResponse> =
+            texts.iter().enumerate().map(|(at, text)| answer(&format!("pod-{at}"), text)).collect();
         let raft = Raft::of(Database::Northbound, &answers);
         let troubles: Vec<String> = raft.troubles.iter().map(ToString::to_string).collect();
-        (raft.in_words(), troubles)
+        (raft.describe(), troubles)
     };
     let id = "cluster af0d3812-a907-40a2-b06c-26573f91e464";
     let (words, troubles) = told(&[include_str!("../captures/leader.txt"), include_str!("../captures/follower.txt")]);

@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::{Change, Connection, Election, Membership, Phase, Role, Server, StatusError, Who};
+use super::{ChangePhase, Election, Membership, PendingMemberChange, RaftConnection, RaftPeer, Role, ServerRef, StatusError};
 
 /// A line with its number.
-pub(super) struct Line<'a> {
+pub(super) struct RaftStatusLine<'a> {
     pub(super) number: usize,
     pub(super) said: &'a str,
 }
 
 type Parsed<T> = Result<T, StatusError>;
 
-impl Line<'_> {
+impl RaftStatusLine<'_> {
     pub(super) fn unknown(&self) -> StatusError {
         StatusError::UnknownLine { line: self.number, text: short(self.said) }
     }
@@ -69,11 +69,11 @@ impl Line<'_> {
         })
     }
 
-    pub(super) fn who(&self, value: &str) -> Parsed<Who> {
+    pub(super) fn who(&self, value: &str) -> Parsed<ServerRef> {
         Ok(match value {
-            "self" => Who::Oneself,
-            "unknown" => Who::Unknown,
-            other => Who::Other(self.short_id(other)?.to_owned()),
+            "self" => ServerRef::Oneself,
+            "unknown" => ServerRef::Unknown,
+            other => ServerRef::Other(self.short_id(other)?.to_owned()),
         })
     }
 
@@ -109,12 +109,12 @@ impl Line<'_> {
     }
 
     /// `->d64b`, `<-4984`, `(->0000)`
-    pub(super) fn connection(&self, value: &str) -> Parsed<Connection> {
+    pub(super) fn connection(&self, value: &str) -> Parsed<RaftConnection> {
         let inner = value.strip_prefix('(').and_then(|v| v.strip_suffix(')'));
         let (arrow, up) = (inner.unwrap_or(value), inner.is_none());
         for (sign, outgoing) in [("->", true), ("<-", false)] {
             if let Some(server) = arrow.strip_prefix(sign) {
-                return Ok(Connection { server: self.short_id(server)?.to_owned(), outgoing, up });
+                return Ok(RaftConnection { server: self.short_id(server)?.to_owned(), outgoing, up });
             }
         }
         Err(self.bad(value, "a connection"))
@@ -130,20 +130,20 @@ impl Line<'_> {
         Ok((self.short_id(id)?, self.word(address)?, rest.trim()))
     }
 
-    pub(super) fn change(&self, value: &str, adding: bool) -> Parsed<Change> {
+    pub(super) fn change(&self, value: &str, adding: bool) -> Parsed<PendingMemberChange> {
         let (server, address, rest) = self.named(value)?;
         let inner = rest.strip_prefix('(').and_then(|v| v.strip_suffix(')')).and_then(phase);
         match inner {
-            Some(phase) if (phase == Phase::Removing) != adding => {
-                Ok(Change { server: server.to_owned(), address: address.to_owned(), phase })
+            Some(phase) if (phase == ChangePhase::Removing) != adding => {
+                Ok(PendingMemberChange { server: server.to_owned(), address: address.to_owned(), phase })
             }
             Some(_) | None => Err(self.bad(rest, "a phase")),
         }
     }
 
-    pub(super) fn server(&self) -> Parsed<Server> {
+    pub(super) fn server(&self) -> Parsed<RaftPeer> {
         let (id, address, mut rest) = self.named(self.said)?;
-        let mut server = Server {
+        let mut server = RaftPeer {
             id: id.to_owned(),
             address: address.to_owned(),
             oneself: false,
@@ -175,12 +175,12 @@ impl Line<'_> {
     }
 }
 
-fn phase(text: &str) -> Option<Phase> {
+fn phase(text: &str) -> Option<ChangePhase> {
     Some(match text {
-        "adding: catchup" => Phase::CatchUp,
-        "adding: caught up" => Phase::CaughtUp,
-        "adding: committing" => Phase::Committing,
-        "removing" => Phase::Removing,
+        "adding: catchup" => ChangePhase::CatchUp,
+        "adding: caught up" => ChangePhase::CaughtUp,
+        "adding: committing" => ChangePhase::Committing,
+        "removing" => ChangePhase::Removing,
         _ => return None,
     })
 }

@@ -89,10 +89,14 @@ fn every_capture_is_read() {
 #[test]
 fn what_only_some_servers_say_is_read() {
     let s = read("removing-two");
-    let removed = Change { server: "2b78".to_owned(), address: "tcp:127.0.0.13:6643".to_owned(), phase: Phase::Removing };
+    let removed = PendingMemberChange {
+        server: "2b78".to_owned(),
+        address: "tcp:127.0.0.13:6643".to_owned(),
+        phase: ChangePhase::Removing,
+    };
     assert_eq!(s.changes, [removed]);
     let waits = &s.servers[0];
-    assert_eq!((waits.id.as_str(), waits.phase, waits.indexes), ("aa4b", Some(Phase::Removing), Some((8, 6))));
+    assert_eq!((waits.id.as_str(), waits.phase, waits.indexes), ("aa4b", Some(ChangePhase::Removing), Some((8, 6))));
     assert_eq!(waits.heard_ago, Some(Duration::from_millis(393)));
     assert!(s.servers[1].oneself && s.servers[1].heard_ago.is_none());
     assert_eq!(s.election.unwrap().won_ago, Some(Duration::from_millis(28_962)));
@@ -106,10 +110,10 @@ fn what_only_some_servers_say_is_read() {
 #[test]
 fn members_that_are_not_agreed_on_yet_are_seen() {
     let s = read("adding-catchup");
-    assert_eq!((s.changes[0].server.as_str(), s.changes[0].phase), ("7316", Phase::CatchUp));
+    assert_eq!((s.changes[0].server.as_str(), s.changes[0].phase), ("7316", ChangePhase::CatchUp));
     assert_eq!(s.servers.len(), 1);
     let s = read("adding-committing");
-    assert_eq!((s.servers[0].id.as_str(), s.servers[0].phase, s.not_committed), ("0c33", Some(Phase::Committing), 1));
+    assert_eq!((s.servers[0].id.as_str(), s.servers[0].phase, s.not_committed), ("0c33", Some(ChangePhase::Committing), 1));
     assert_eq!(read("added-uncommitted").membership, Membership::Member);
     assert_eq!(read("timer-changing").election_timer_next, Some(Duration::from_secs(8)));
 }
@@ -118,7 +122,7 @@ fn members_that_are_not_agreed_on_yet_are_seen() {
 #[test]
 fn a_full_disk_shows_elsewhere() {
     let failed = read("failed-leader");
-    assert_eq!((failed.membership, failed.role, failed.leader), (Membership::Failed, Role::Leader, Who::Oneself));
+    assert_eq!((failed.membership, failed.role, failed.leader), (Membership::Failed, Role::Leader, ServerRef::Oneself));
     let follower = read("follower-disk-full");
     assert_eq!((follower.membership, follower.role), (Membership::Member, Role::Follower));
     assert_eq!(read("leader-disk-full-elsewhere").servers[0].indexes, Some((7, 5)));
@@ -134,13 +138,13 @@ fn a_text_that_lost_its_white_space_is_the_same() {
 
 #[test]
 fn states_that_pass_too_fast_to_be_caught_are_read() {
-    let check = |line: &str, expect: Option<Phase>| {
+    let check = |line: &str, expect: Option<ChangePhase>| {
         let text = capture("leader").replace("Status: cluster member\n", &format!("Status: cluster member\n{line}\n"));
         assert_eq!(RaftStatus::parse(&text).ok().map(|s| s.changes[0].phase), expect, "{line}");
     };
-    check("Adding server d64b (d64b at tcp:[172.18.0.5]:6643) (adding: catchup)", Some(Phase::CatchUp));
-    check("Adding server d64b (d64b at tcp:[172.18.0.5]:6643) (adding: caught up)", Some(Phase::CaughtUp));
-    check("Adding server d64b (d64b at tcp:[172.18.0.5]:6643) (adding: committing)", Some(Phase::Committing));
+    check("Adding server d64b (d64b at tcp:[172.18.0.5]:6643) (adding: catchup)", Some(ChangePhase::CatchUp));
+    check("Adding server d64b (d64b at tcp:[172.18.0.5]:6643) (adding: caught up)", Some(ChangePhase::CaughtUp));
+    check("Adding server d64b (d64b at tcp:[172.18.0.5]:6643) (adding: committing)", Some(ChangePhase::Committing));
     check("Adding server d64b (d64b at tcp:[172.18.0.5]:6643) (removing)", None);
     check("Removing server d64b (d64b at tcp:[172.18.0.5]:6643) (adding: catchup)", None);
     check("Removing server d64b (d64b at tcp:[172.18.0.5]:6643)", None);

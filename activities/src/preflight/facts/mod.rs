@@ -1,10 +1,10 @@
 //! The facts that the checks judge, read once.
 
-mod look;
 mod optional;
-mod patience;
+mod optional_read;
+mod retry;
 
-pub use look::Look;
+pub use optional_read::OptionalRead;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use crate::rbac::Permission;
 use crate::update::credentials::CredentialsState;
 use crate::update::machine_health::health_checks;
 use crate::update::release::Minor;
-use patience::patiently;
+use retry::patiently;
 
 /// A cluster as it was at one moment.
 #[derive(Clone, Debug, Default)]
@@ -58,50 +58,50 @@ pub struct Facts {
     /// What could not be read, by the check that judges it.
     pub unread: BTreeMap<&'static str, String>,
     /// The volumes.
-    pub volumes: Look<Vec<PersistentVolume>>,
+    pub volumes: OptionalRead<Vec<PersistentVolume>>,
     /// The running virtual machines.
-    pub virtual_machines: Look<Vec<VirtualMachineInstance>>,
+    pub virtual_machines: OptionalRead<Vec<VirtualMachineInstance>>,
     /// What the cluster stands on.
-    pub platform: Look<Infrastructure>,
+    pub platform: OptionalRead<Infrastructure>,
     /// The cluster's network.
-    pub network: Look<ClusterNetwork>,
+    pub network: OptionalRead<ClusterNetwork>,
     /// What the operator of etcd says.
-    pub etcd: Look<EtcdOperator>,
+    pub etcd: OptionalRead<EtcdOperator>,
     /// The voting members of etcd, by id.
-    pub etcd_endpoints: Look<ConfigMap>,
+    pub etcd_endpoints: OptionalRead<ConfigMap>,
     /// The machines that are reached out of band.
-    pub hosts: Look<Vec<BareMetalHost>>,
+    pub hosts: OptionalRead<Vec<BareMetalHost>>,
     /// The node health checks.
-    pub node_health_checks: Look<Vec<NodeHealthCheck>>,
+    pub node_health_checks: OptionalRead<Vec<NodeHealthCheck>>,
     /// The storage clusters.
-    pub storage: Look<Vec<CephCluster>>,
+    pub storage: OptionalRead<Vec<CephCluster>>,
     /// Who drives the cluster.
-    pub lock: Look<Lease>,
+    pub lock: OptionalRead<Lease>,
     /// Who we are, if that is known: what our own journal left behind is no other's.
     pub us: Option<Holder>,
     /// Rendered configurations that nodes or pools name and that do not exist.
-    pub unrendered: Look<BTreeSet<String>>,
+    pub unrendered: OptionalRead<BTreeSet<String>>,
     /// Operators that the lifecycle manager installed, metadata only.
-    pub installed: Look<Vec<InstalledOperator>>,
+    pub installed: OptionalRead<Vec<InstalledOperator>>,
     /// Admission webhooks, each with the name of its configuration.
-    pub webhooks: Look<Vec<(String, Webhook)>>,
+    pub webhooks: OptionalRead<Vec<(String, Webhook)>>,
     /// The services.
-    pub services: Look<Vec<Service>>,
+    pub services: OptionalRead<Vec<Service>>,
     /// The components whose only replica must not be away unnoticed.
-    pub replicas: Look<Vec<Replicas>>,
+    pub replicas: OptionalRead<Vec<ComponentReplicas>>,
     /// The permissions that the run needs and the login lacks.
-    pub denied: Look<Vec<Permission>>,
+    pub denied: OptionalRead<Vec<Permission>>,
     /// Signatures and mirrors of the pinned releases.
-    pub signed: Look<Vec<Signed>>,
+    pub signed: OptionalRead<Vec<SignatureStatus>>,
     /// How operators get their cloud credentials.
-    pub credentials: Look<CredentialsState>,
+    pub credentials: OptionalRead<CredentialsState>,
     /// What Prometheus says; absent if none is configured.
-    pub alerts: Look<Result<Vec<String>, String>>,
+    pub alerts: OptionalRead<Result<Vec<String>, String>>,
 }
 
 /// A component and how many replicas of it are wished.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Replicas {
+pub struct ComponentReplicas {
     /// Its namespace.
     pub namespace: String,
     /// Its name.
@@ -112,7 +112,7 @@ pub struct Replicas {
 
 /// What a cluster without a way to the vendor lacks for a release.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Signed {
+pub struct SignatureStatus {
     /// The release.
     pub release: String,
     /// What is lacking, each with what to do.
@@ -134,37 +134,41 @@ impl Facts {
         required: BTreeSet<Permission>,
     ) -> Result<Self, ActivityError> {
         let cluster = cx.world();
-        let say = |what: &str| cx.progress(format!("reading {what}"));
+        let report_progress = |what: &str| cx.progress(format!("reading {what}"));
         let all = Query::default();
-        say("the version and the operators");
+        report_progress("the version and the operators");
         let mut facts = Self {
             version: patiently!(cx, cluster.must_get(None, "version"))?,
             operators: patiently!(cx, cluster.list(&all))?,
             ..Self::default()
         };
-        say("pools and nodes");
+        report_progress("pools and nodes");
         facts.pools = patiently!(cx, cluster.list(&all))?;
         facts.nodes = patiently!(cx, cluster.list(&all))?;
-        facts.look_around(cx, say).await?;
-        facts.look_further(cx, plan, required, say).await?;
+        facts.observe_surroundings(cx, report_progress).await?;
+        facts.read_details(cx, plan, required, report_progress).await?;
         (facts.now, facts.clock_skew) = (cluster.time(), cluster.clock_skew());
         Ok(facts)
     }
 
     /// Reads what every cluster has, and what a login may still be refused.
-    async fn look_around(&mut self, cx: &ActivityContext<Cluster>, say: impl Fn(&str)) -> Result<(), ActivityError> {
+    async fn observe_surroundings(
+        &mut self,
+        cx: &ActivityContext<Cluster>,
+        report_progress: impl Fn(&str),
+    ) -> Result<(), ActivityError> {
         let (cluster, all) = (cx.world(), Query::default());
         let checks = patiently!(cx, health_checks(cluster));
         self.health_checks = self.kept(&["health-checks"], checks)?;
         let requests = patiently!(cx, cluster.list(&all));
         self.signing_requests = self.kept(&["signing-requests"], requests)?;
-        say("disruption budgets");
+        report_progress("disruption budgets");
         let budgets = patiently!(cx, cluster.list(&all));
         self.budgets = self.kept(&["budgets", "evictable"], budgets)?;
-        say("pods");
+        report_progress("pods");
         let pods = patiently!(cx, cluster.list(&all));
         self.pods = self.kept(&["budgets", "capacity", "evictable", "webhooks"], pods)?;
-        say("certificates, API use and acknowledgements");
+        report_progress("certificates, API use and acknowledgements");
         for (namespace, name) in SIGNERS {
             let signer = patiently!(cx, cluster.get_metadata::<TlsSecret>(Some(namespace), name));
             let signer = self.kept(&["certificates"], signer)?;
@@ -179,10 +183,10 @@ impl Facts {
 
     /// What was read; nothing if there is nothing, and then the checks that judge it are told if it was refused.
     fn kept<T: Default>(&mut self, checks: &[&'static str], outcome: Result<T, CallError>) -> Result<T, ActivityError> {
-        Ok(match Look::of(outcome)? {
-            Look::Seen(seen) => seen,
-            Look::Absent => T::default(),
-            Look::Unreadable(why) => {
+        Ok(match OptionalRead::of(outcome)? {
+            OptionalRead::Seen(seen) => seen,
+            OptionalRead::Absent => T::default(),
+            OptionalRead::Unreadable(why) => {
                 self.unread.extend(checks.iter().map(|check| (*check, why.clone())));
                 T::default()
             }

@@ -9,7 +9,7 @@ use windlass_cluster::views::{
 use windlass_cluster::{CallError, Cluster, Query, lease};
 use windlass_engine::{Activity, ActivityContext, ActivityError, FailureKind};
 
-use super::{Facts, Look, Replicas, Signed, patiently};
+use super::{ComponentReplicas, Facts, OptionalRead, SignatureStatus, patiently};
 use crate::card::ClusterActivity as _;
 use crate::preflight::Preflight;
 use crate::rbac::{self, Permission};
@@ -30,19 +30,19 @@ const CRUCIAL: [(&str, &[&str]); 3] = [
 
 impl Facts {
     /// Adds what the checks can do without.
-    pub(super) async fn look_further(
+    pub(super) async fn read_details(
         &mut self,
         cx: &ActivityContext<Cluster>,
         plan: &Preflight,
         mut required: BTreeSet<Permission>,
-        say: impl Fn(&str),
+        report_progress: impl Fn(&str),
     ) -> Result<(), ActivityError> {
         let cluster = cx.world();
         let all = Query::default();
-        say("volumes and virtual machines");
+        report_progress("volumes and virtual machines");
         self.volumes = listed(cx, &all).await?;
         self.virtual_machines = listed(cx, &all).await?;
-        say("the platform and etcd");
+        report_progress("the platform and etcd");
         self.platform = one(cx, None, "cluster").await?;
         self.network = one(cx, None, "cluster").await?;
         self.etcd = one(cx, None, "cluster").await?;
@@ -52,19 +52,19 @@ impl Facts {
         self.storage = listed(cx, &all).await?;
         self.lock = one(cx, Some(lease::NAMESPACE), lease::NAME).await?;
         self.us = cluster.us().cloned();
-        say("rendered configurations");
-        self.unrendered = Look::of(unrendered(cx, &named_configs(self)).await)?;
-        say("installed operators, webhooks and single replicas");
+        report_progress("rendered configurations");
+        self.unrendered = OptionalRead::of(unrendered(cx, &named_configs(self)).await)?;
+        report_progress("installed operators, webhooks and single replicas");
         let originals = Query { labels: Some("!olm.copiedFrom".to_owned()), ..Query::default() };
-        self.installed = Look::of(patiently!(cx, cluster.list_metadata::<InstalledOperator>(&originals)))?;
-        self.webhooks = Look::of(webhooks(cx).await)?;
+        self.installed = OptionalRead::of(patiently!(cx, cluster.list_metadata::<InstalledOperator>(&originals)))?;
+        self.webhooks = OptionalRead::of(webhooks(cx).await)?;
         self.services = listed(cx, &all).await?;
-        self.replicas = Look::of(replicas(cx).await)?;
-        say("the permissions of this login");
+        self.replicas = OptionalRead::of(replicas(cx).await)?;
+        report_progress("the permissions of this login");
         if !self.node_health_checks.all().is_empty() {
             required.extend(PauseNodeHealthCheck::permissions());
         }
-        self.denied = Look::of(patiently!(cx, rbac::lacking(cluster, &required)))?;
+        self.denied = OptionalRead::of(patiently!(cx, rbac::lacking(cluster, &required)))?;
         self.signed = signed(cx, plan).await?;
         self.credentials = credentials(cx).await?;
         self.alerts = alerts(cx, plan.prometheus.as_ref()).await?;
@@ -72,15 +72,19 @@ impl Facts {
     }
 }
 
-async fn listed<K: View>(cx: &ActivityContext<Cluster>, query: &Query) -> Result<Look<Vec<K>>, ActivityError> {
-    Look::of(patiently!(cx, cx.world().list(query)))
+async fn listed<K: View>(cx: &ActivityContext<Cluster>, query: &Query) -> Result<OptionalRead<Vec<K>>, ActivityError> {
+    OptionalRead::of(patiently!(cx, cx.world().list(query)))
 }
 
-async fn one<K: View>(cx: &ActivityContext<Cluster>, namespace: Option<&str>, name: &str) -> Result<Look<K>, ActivityError> {
-    Ok(match Look::of(patiently!(cx, cx.world().get(namespace, name)))? {
-        Look::Seen(found) => found.map_or(Look::Absent, Look::Seen),
-        Look::Absent => Look::Absent,
-        Look::Unreadable(why) => Look::Unreadable(why),
+async fn one<K: View>(
+    cx: &ActivityContext<Cluster>,
+    namespace: Option<&str>,
+    name: &str,
+) -> Result<OptionalRead<K>, ActivityError> {
+    Ok(match OptionalRead::of(patiently!(cx, cx.world().get(namespace, name)))? {
+        OptionalRead::Seen(found) => found.map_or(OptionalRead::Absent, OptionalRead::Seen),
+        OptionalRead::Absent => OptionalRead::Absent,
+        OptionalRead::Unreadable(why) => OptionalRead::Unreadable(why),
     })
 }
 
@@ -116,7 +120,7 @@ async fn webhooks(cx: &ActivityContext<Cluster>) -> Result<Vec<(String, Webhook)
     Ok(found)
 }
 
-async fn replicas(cx: &ActivityContext<Cluster>) -> Result<Vec<Replicas>, CallError> {
+async fn replicas(cx: &ActivityContext<Cluster>) -> Result<Vec<ComponentReplicas>, CallError> {
     let mut found = Vec::new();
     for (namespace, prefixes) in CRUCIAL {
         let query = Query { namespace: Some(namespace.to_owned()), ..Query::default() };
@@ -127,7 +131,7 @@ async fn replicas(cx: &ActivityContext<Cluster>) -> Result<Vec<Replicas>, CallEr
             .map(|one| (one.name(), one.spec.replicas))
             .chain(sets.iter().map(|one| (one.name(), one.spec.replicas)));
         let crucial = counted.filter(|(name, _)| prefixes.iter().any(|prefix| name.starts_with(prefix)));
-        found.extend(crucial.map(|(name, wished)| Replicas {
+        found.extend(crucial.map(|(name, wished)| ComponentReplicas {
             namespace: namespace.to_owned(),
             name: name.to_owned(),
             wished: wished.unwrap_or(1),
@@ -137,7 +141,7 @@ async fn replicas(cx: &ActivityContext<Cluster>) -> Result<Vec<Replicas>, CallEr
 }
 
 /// Looks for signature and mirrors of every pinned release.
-async fn signed(cx: &ActivityContext<Cluster>, plan: &Preflight) -> Result<Look<Vec<Signed>>, ActivityError> {
+async fn signed(cx: &ActivityContext<Cluster>, plan: &Preflight) -> Result<OptionalRead<Vec<SignatureStatus>>, ActivityError> {
     let (cluster, all) = (cx.world(), Query::default());
     let mirrored = || async {
         Ok::<bool, CallError>(
@@ -145,31 +149,31 @@ async fn signed(cx: &ActivityContext<Cluster>, plan: &Preflight) -> Result<Look<
                 || !cluster.list_if_served::<ContentSourcePolicy>(&all).await?.is_empty(),
         )
     };
-    let mirrored = Look::of(patiently!(cx, mirrored()))?;
+    let mirrored = OptionalRead::of(patiently!(cx, mirrored()))?;
     match mirrored {
-        Look::Seen(true) => {}
+        OptionalRead::Seen(true) => {}
         // Without mirrors the nodes reach the vendor, and so does the operator for the signatures.
-        Look::Seen(false) | Look::Absent => return Ok(Look::Absent),
-        Look::Unreadable(why) => return Ok(Look::Unreadable(why)),
+        OptionalRead::Seen(false) | OptionalRead::Absent => return Ok(OptionalRead::Absent),
+        OptionalRead::Unreadable(why) => return Ok(OptionalRead::Unreadable(why)),
     }
     let mut found = Vec::new();
     for release in &plan.releases {
         match patiently!(cx, CheckDisconnected { release: release.clone() }.run(cx.clone())) {
-            Ok(seen) => found.push(Signed {
+            Ok(seen) => found.push(SignatureStatus {
                 release: release.version.to_string(),
                 lacking: seen.findings.into_iter().map(|finding| format!("{}: {}", finding.what, finding.remedy)).collect(),
             }),
-            Err(error) if error.kind == FailureKind::Permanent => return Ok(Look::Unreadable(error.message)),
+            Err(error) if error.kind == FailureKind::Permanent => return Ok(OptionalRead::Unreadable(error.message)),
             Err(error) => return Err(error),
         }
     }
-    Ok(Look::Seen(found))
+    Ok(OptionalRead::Seen(found))
 }
 
-async fn credentials(cx: &ActivityContext<Cluster>) -> Result<Look<CredentialsState>, ActivityError> {
+async fn credentials(cx: &ActivityContext<Cluster>) -> Result<OptionalRead<CredentialsState>, ActivityError> {
     match patiently!(cx, ReadCredentials {}.run(cx.clone())) {
-        Ok(state) => Ok(Look::Seen(state)),
-        Err(error) if error.kind == FailureKind::Permanent => Ok(Look::Unreadable(error.message)),
+        Ok(state) => Ok(OptionalRead::Seen(state)),
+        Err(error) if error.kind == FailureKind::Permanent => Ok(OptionalRead::Unreadable(error.message)),
         Err(error) => Err(error),
     }
 }
@@ -178,15 +182,15 @@ async fn credentials(cx: &ActivityContext<Cluster>) -> Result<Look<CredentialsSt
 async fn alerts(
     cx: &ActivityContext<Cluster>,
     prometheus: Option<&PrometheusProbe>,
-) -> Result<Look<Result<Vec<String>, String>>, ActivityError> {
-    let Some(prometheus) = prometheus else { return Ok(Look::Absent) };
+) -> Result<OptionalRead<Result<Vec<String>, String>>, ActivityError> {
+    let Some(prometheus) = prometheus else { return Ok(OptionalRead::Absent) };
     let probes = HealthProbes { prometheus: Some(prometheus.clone()), ..HealthProbes::default() };
     if let Err(why) = probes.check_transport(cx.world().plain_http()) {
-        return Ok(Look::Unreadable(why));
+        return Ok(OptionalRead::Unreadable(why));
     }
     match (ProbeHealth { probes, label: "preflight".to_owned() }).run(cx.clone()).await {
-        Ok(well) => Ok(Look::Seen(Ok(well.evidence))),
-        Err(error) if error.kind == FailureKind::Permanent => Ok(Look::Seen(Err(error.message))),
-        Err(error) => Ok(Look::Unreadable(error.message)),
+        Ok(well) => Ok(OptionalRead::Seen(Ok(well.evidence))),
+        Err(error) if error.kind == FailureKind::Permanent => Ok(OptionalRead::Seen(Err(error.message))),
+        Err(error) => Ok(OptionalRead::Unreadable(error.message)),
     }
 }

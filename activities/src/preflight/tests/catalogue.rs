@@ -19,8 +19,8 @@ pub(super) fn of<K: serde::de::DeserializeOwned>(object: serde_json::Value) -> K
     serde_json::from_value(object).unwrap()
 }
 
-pub(super) fn seen<K: serde::de::DeserializeOwned>(object: serde_json::Value) -> Look<K> {
-    Look::Seen(of(object))
+pub(super) fn seen<K: serde::de::DeserializeOwned>(object: serde_json::Value) -> OptionalRead<K> {
+    OptionalRead::Seen(of(object))
 }
 
 #[test]
@@ -41,21 +41,21 @@ fn what_could_not_be_read_is_not_checked_and_names_the_permission() {
     let check = |id: &str, what: &str, edit: fn(&mut Facts, String)| {
         look(id, |facts, _| edit(facts, no()), &format!("not checked: {what} could not be read: {}", no()));
     };
-    check("platform", "the network", |facts, why| facts.network = Look::Unreadable(why));
-    check("access", "the permissions of this login", |facts, why| facts.denied = Look::Unreadable(why));
-    check("rendered-configs", "rendered configurations", |facts, why| facts.unrendered = Look::Unreadable(why));
-    check("etcd", "the operator of etcd", |facts, why| facts.etcd = Look::Unreadable(why));
-    check("etcd", "the members of etcd", |facts, why| facts.etcd_endpoints = Look::Unreadable(why));
-    check("evictable", "virtual machines", |facts, why| facts.virtual_machines = Look::Unreadable(why));
-    check("installed-operators", "installed operators", |facts, why| facts.installed = Look::Unreadable(why));
-    check("health-checks", "node health checks", |facts, why| facts.node_health_checks = Look::Unreadable(why));
-    check("alerts", "alerts", |facts, why| facts.alerts = Look::Unreadable(why));
-    check("images", "signatures and mirrors", |facts, why| facts.signed = Look::Unreadable(why));
-    check("out-of-band", "bare-metal hosts", |facts, why| facts.hosts = Look::Unreadable(why));
-    check("lock", "the lease windlass/windlass", |facts, why| facts.lock = Look::Unreadable(why));
-    check("storage", "storage clusters", |facts, why| facts.storage = Look::Unreadable(why));
-    check("webhooks", "webhooks", |facts, why| facts.webhooks = Look::Unreadable(why));
-    check("single-replicas", "replicas", |facts, why| facts.replicas = Look::Unreadable(why));
+    check("platform", "the network", |facts, why| facts.network = OptionalRead::Unreadable(why));
+    check("access", "the permissions of this login", |facts, why| facts.denied = OptionalRead::Unreadable(why));
+    check("rendered-configs", "rendered configurations", |facts, why| facts.unrendered = OptionalRead::Unreadable(why));
+    check("etcd", "the operator of etcd", |facts, why| facts.etcd = OptionalRead::Unreadable(why));
+    check("etcd", "the members of etcd", |facts, why| facts.etcd_endpoints = OptionalRead::Unreadable(why));
+    check("evictable", "virtual machines", |facts, why| facts.virtual_machines = OptionalRead::Unreadable(why));
+    check("installed-operators", "installed operators", |facts, why| facts.installed = OptionalRead::Unreadable(why));
+    check("health-checks", "node health checks", |facts, why| facts.node_health_checks = OptionalRead::Unreadable(why));
+    check("alerts", "alerts", |facts, why| facts.alerts = OptionalRead::Unreadable(why));
+    check("images", "signatures and mirrors", |facts, why| facts.signed = OptionalRead::Unreadable(why));
+    check("out-of-band", "bare-metal hosts", |facts, why| facts.hosts = OptionalRead::Unreadable(why));
+    check("lock", "the lease windlass/windlass", |facts, why| facts.lock = OptionalRead::Unreadable(why));
+    check("storage", "storage clusters", |facts, why| facts.storage = OptionalRead::Unreadable(why));
+    check("webhooks", "webhooks", |facts, why| facts.webhooks = OptionalRead::Unreadable(why));
+    check("single-replicas", "replicas", |facts, why| facts.replicas = OptionalRead::Unreadable(why));
 }
 
 #[test]
@@ -85,10 +85,10 @@ fn p02_a_missing_permission_is_named() {
     let lacking = PausePool::permissions().into_iter().find(|one| one.verb == "patch");
     look(
         "access",
-        |facts, _| facts.denied = Look::Seen(lacking.into_iter().collect()),
+        |facts, _| facts.denied = OptionalRead::Seen(lacking.into_iter().collect()),
         "block: permission missing: patch machineconfigpools.machineconfiguration.openshift.io",
     );
-    look("access", |facts, _| facts.denied = Look::Seen(vec![]), "pass: every permission that the run needs is granted");
+    look("access", |facts, _| facts.denied = OptionalRead::Seen(vec![]), "pass: every permission that the run needs is granted");
 }
 
 #[test]
@@ -216,7 +216,7 @@ fn p10_p11_room_and_what_is_lost() {
 /// upstream: etcd-recent-backup
 #[test]
 fn p12_etcd() {
-    let members = |count: usize| -> Look<windlass_cluster::views::ConfigMap> {
+    let members = |count: usize| -> OptionalRead<windlass_cluster::views::ConfigMap> {
         let data: std::collections::BTreeMap<String, String> = (0..count).map(|n| (n.to_string(), String::new())).collect();
         seen(json!({"data": data}))
     };
@@ -363,6 +363,6 @@ fn p18_p19_node_health_checks_and_alerts() {
     look("health-checks", check("Paused", &["move"]), "warn: node health check workers is already paused: move");
     look("health-checks", check("Remediating", &[]), "block: node health check workers is remediating a node");
     look("alerts", |_, _| (), "not checked: no Prometheus is configured");
-    look("alerts", |facts, _| facts.alerts = Look::Seen(Ok(vec!["none fires".to_owned()])), "pass: none fires");
-    look("alerts", |facts, _| facts.alerts = Look::Seen(Err("KubeDown fires".to_owned())), "block: KubeDown fires");
+    look("alerts", |facts, _| facts.alerts = OptionalRead::Seen(Ok(vec!["none fires".to_owned()])), "pass: none fires");
+    look("alerts", |facts, _| facts.alerts = OptionalRead::Seen(Err("KubeDown fires".to_owned())), "block: KubeDown fires");
 }

@@ -27,7 +27,7 @@ fn p20_p21_p22_releases_and_the_way_to_them() {
     let lacking = |texts: &[&str]| {
         let lacking = texts.iter().map(|&text| text.to_owned()).collect();
         move |facts: &mut Facts, _: &mut Preflight| {
-            facts.signed = Look::Seen(vec![Signed { release: "4.17.9".to_owned(), lacking }]);
+            facts.signed = OptionalRead::Seen(vec![SignatureStatus { release: "4.17.9".to_owned(), lacking }]);
         }
     };
     look("images", lacking(&["no signature: create it"]), "warn: 4.17.9: no signature: create it");
@@ -255,7 +255,7 @@ fn p31_p32_webhooks_and_single_replicas() {
     look("webhooks", hook(&[], "secrets", "Fail"), &format!("warn: {who}, and it has no ready pod"));
     let router = |wished: i32| {
         move |facts: &mut Facts, _: &mut Preflight| {
-            facts.replicas = Look::Seen(vec![Replicas {
+            facts.replicas = OptionalRead::Seen(vec![ComponentReplicas {
                 namespace: "openshift-ingress".to_owned(),
                 name: "router-default".to_owned(),
                 wished,

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use http::Method;
-use windlass_cluster::testing::{Fault, Server, attempt};
+use windlass_cluster::testing::{FakeApiServer, Fault, attempt};
 use windlass_engine::{Activity as _, FailureKind};
 
 use super::*;
 
-async fn run(server: &Server) -> Result<PreflightReport, windlass_engine::ActivityError> {
+async fn run(server: &FakeApiServer) -> Result<PreflightReport, windlass_engine::ActivityError> {
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
     Preflight::new("4.18".parse().unwrap(), 14).run(cx).await
@@ -16,7 +16,7 @@ async fn run(server: &Server) -> Result<PreflightReport, windlass_engine::Activi
 
 #[tokio::test(start_paused = true)]
 async fn a_healthy_cluster_is_read_without_a_write_and_within_the_budget_of_requests() {
-    let server = Server::healthy();
+    let server = FakeApiServer::healthy();
     let report = run(&server).await.unwrap();
     let blocked: Vec<&str> = report.blockers().map(|check| check.id.as_str()).collect();
     // The server has no rendered configurations.
@@ -29,7 +29,7 @@ async fn a_healthy_cluster_is_read_without_a_write_and_within_the_budget_of_requ
 
 #[tokio::test(start_paused = true)]
 async fn a_read_that_fails_in_passing_is_repeated_alone() {
-    let server = Server::healthy();
+    let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     let begun = server.requests().len();
     let (cx, _) = attempt(&cluster);
@@ -67,7 +67,7 @@ fn what_a_login_may_not_read_is_said_by_the_checks_that_judge_it() {
 
 #[tokio::test(start_paused = true)]
 async fn a_core_read_that_is_refused_ends_it_and_an_outage_is_tried_again() {
-    let server = Server::healthy();
+    let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
     server.fail_all(Some(Fault::Code(403)));

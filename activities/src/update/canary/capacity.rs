@@ -6,19 +6,19 @@ use windlass_cluster::views::{Node, Pod, View as _};
 
 use super::spec::OnFailure;
 use super::wave::Wave;
-use crate::drain::{Lack, Places};
+use crate::drain::{ClusterCapacity, SchedulingFailure};
 use crate::text::list;
 
 /// How many pods one line names.
-const NAMED: usize = 4;
+const MAX_LISTED: usize = 4;
 
 /// Waves whose pods find no room: while as many nodes are down as may be at once, or all of them where a failed wave is drained.
 pub(super) fn crowded(waves: &[Wave], on_failure: OnFailure, nodes: &[Node], pods: &[Pod]) -> Vec<String> {
-    let places = Places::new(nodes, pods, &[]);
+    let places = ClusterCapacity::new(nodes, pods, &[]);
     waves.iter().filter_map(|wave| lacking(wave, on_failure, &places, pods)).collect()
 }
 
-fn lacking(wave: &Wave, on_failure: OnFailure, places: &Places<'_>, pods: &[Pod]) -> Option<String> {
+fn lacking(wave: &Wave, on_failure: OnFailure, places: &ClusterCapacity<'_>, pods: &[Pod]) -> Option<String> {
     let (count, when) = match on_failure {
         OnFailure::Hold => (wave.at_once(), "down at once"),
         OnFailure::Drain => (wave.nodes.len(), "drained after a failure"),
@@ -32,13 +32,13 @@ fn lacking(wave: &Wave, on_failure: OnFailure, places: &Places<'_>, pods: &[Pod]
     let left: Vec<String> = places
         .lacking(&gone, &evicted)
         .into_iter()
-        .filter(|(_, lack)| *lack == Lack::Room)
+        .filter(|(_, lack)| *lack == SchedulingFailure::Room)
         .map(|(pod, _)| format!("{}/{}", pod.namespace_name(), pod.name()))
         .collect();
     if left.is_empty() {
         return None;
     }
-    let named = list::and_more(&left, NAMED);
+    let named = list::and_more(&left, MAX_LISTED);
     Some(format!(
         "wave {}: with {} of its {} nodes {when}, no capacity is left for {named}; make the wave smaller, add nodes or \
          scale workloads down",

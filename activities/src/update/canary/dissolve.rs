@@ -13,7 +13,7 @@ use crate::rbac::{EDIT_NODE, MACHINE_CONFIG, Permission, READ_WAVES, WAIT, on};
 use crate::text::plural::count;
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::image_mode::ImageMode;
-use crate::wait::{Wait, wait_for};
+use crate::wait::{WaitOptions, wait_for};
 
 /// Finds out whether a wave can be given back without a reboot.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -264,7 +264,7 @@ impl Activity for AwaitWaveDissolved {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Dissolved, ActivityError> {
-        let seen = wait_for(&cx, Wait::default(), |snapshot| dissolved(snapshot, &self.wave)).await?;
+        let seen = wait_for(&cx, WaitOptions::default(), |snapshot| dissolved(snapshot, &self.wave)).await?;
         let rebooted = self.wave.nodes.iter().filter(|was| {
             seen.snapshot.nodes.get(was.name.as_str()).is_some_and(|node| node.status.node_info.boot_id != was.boot_id)
         });

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{Node, Pod, View as _};
-use windlass_cluster::{CallError, Cluster, Failure, NodeName, Query};
+use windlass_cluster::{CallError, CallFailure, Cluster, NodeName, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
@@ -103,18 +103,18 @@ impl ClusterActivity for DrainNode {
 }
 
 /// The pods of a node that a drain is about.
-struct OnIt<'a> {
+struct PodsOnNode<'a> {
     movable: Vec<&'a Pod>,
     /// Pods that nothing would start again elsewhere, in words.
     bare: Vec<String>,
 }
 
-fn sort(pods: &[Pod]) -> OnIt<'_> {
+fn sort(pods: &[Pod]) -> PodsOnNode<'_> {
     let has_owner = |pod: &&Pod| pod.metadata.owner_references.as_ref().is_some_and(|owners| !owners.is_empty());
     let (movable, bare): (Vec<&Pod>, Vec<&Pod>) = pods.iter().filter(|pod| pod.must_be_evicted()).partition(has_owner);
-    let in_words =
+    let describe =
         |pod: &Pod| format!("pod {}/{} was not evicted: no controller would recreate it", pod.namespace_name(), pod.name());
-    OnIt { movable, bare: bare.into_iter().map(in_words).collect() }
+    PodsOnNode { movable, bare: bare.into_iter().map(describe).collect() }
 }
 
 /// Whether this very pod is on its way; a budget that forbids it now may allow it later.
@@ -131,14 +131,14 @@ async fn evict(cluster: &Cluster, pod: &Pod) -> Result<bool, ActivityError> {
 /// Whether a budget stands in the way; with two of them on one pod the server says so with an internal error.
 fn is_held(error: &CallError) -> bool {
     match &error.failure {
-        Failure::Answered { status, .. } => {
+        CallFailure::Answered { status, .. } => {
             status.code == 429 || (status.code == 500 && status.message.contains("PodDisruptionBudget"))
         }
-        Failure::NotSent(_)
-        | Failure::Lost(_)
-        | Failure::TimedOut(_)
-        | Failure::NoCredentials(_)
-        | Failure::Fenced(_)
-        | Failure::Unreadable(_) => false,
+        CallFailure::NotSent(_)
+        | CallFailure::Lost(_)
+        | CallFailure::TimedOut(_)
+        | CallFailure::NoCredentials(_)
+        | CallFailure::Fenced(_)
+        | CallFailure::Unreadable(_) => false,
     }
 }

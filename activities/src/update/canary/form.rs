@@ -10,7 +10,7 @@ use crate::condition::{Concern, Reason, Verdict, configuring, pool_rolled_out, p
 use crate::rbac::{EDIT_NODE, Permission, WAIT};
 use crate::text::plural::count;
 use crate::text::requests::{ASSUMED, patch_line};
-use crate::wait::{Wait, wait_for};
+use crate::wait::{WaitOptions, wait_for};
 
 /// What a pool rendered, without its own name: equal suffixes are equal contents, and then nodes move without a reboot.
 pub(super) fn suffix<'a>(rendered: &'a str, pool: &str) -> &'a str {
@@ -46,7 +46,7 @@ impl Activity for AwaitWaveRendered {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaveRendered, ActivityError> {
-        let seen = wait_for(&cx, Wait::default(), |snapshot| rendered(snapshot, &self.wave)).await?;
+        let seen = wait_for(&cx, WaitOptions::default(), |snapshot| rendered(snapshot, &self.wave)).await?;
         Ok(WaveRendered { evidence: seen.evidence })
     }
 }
@@ -208,7 +208,7 @@ impl Activity for AwaitWaveFormed {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaveFormed, ActivityError> {
-        let seen = wait_for(&cx, Wait::default(), |snapshot| formed(snapshot, &self.wave)).await?;
+        let seen = wait_for(&cx, WaitOptions::default(), |snapshot| formed(snapshot, &self.wave)).await?;
         Ok(WaveFormed { evidence: seen.evidence })
     }
 }

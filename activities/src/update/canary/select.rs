@@ -19,7 +19,7 @@ const MACHINE_TYPE: &str = "node.kubernetes.io/instance-type";
 pub(super) fn choose(spec: &CanarySpec, pools: &[MachineConfigPool], nodes: &[Node]) -> Result<Waves, Vec<String>> {
     let mut problems = source_problems(spec, pools);
     problems.extend(spec.waves.iter().flat_map(|wave| name_problems(wave, pools, nodes)));
-    let mut choice = Choice::new(spec, pools, nodes);
+    let mut choice = WaveSelection::new(spec, pools, nodes);
     for wave in &spec.waves {
         match &wave.select {
             WaveSelect::Nodes(names) => choice.take_named(wave, names),
@@ -61,7 +61,7 @@ fn name_problems(wave: &WaveSpec, pools: &[MachineConfigPool], nodes: &[Node]) -
     taken.chain(labelled.map(|node| format!("node {} has the label {label} already; remove it", node.name()))).collect()
 }
 
-struct Choice<'a> {
+struct WaveSelection<'a> {
     spec: &'a CanarySpec,
     /// Every node, with the pool that it is in.
     all: BTreeMap<&'a str, (&'a Node, Option<&'a str>)>,
@@ -72,7 +72,7 @@ struct Choice<'a> {
     problems: Vec<String>,
 }
 
-impl<'a> Choice<'a> {
+impl<'a> WaveSelection<'a> {
     fn new(spec: &'a CanarySpec, pools: &'a [MachineConfigPool], nodes: &'a [Node]) -> Self {
         let pool_of = |node: &Node| membership(node, pools.iter()).map(View::name);
         let all: BTreeMap<_, _> = nodes.iter().map(|node| (node.name(), (node, pool_of(node)))).collect();

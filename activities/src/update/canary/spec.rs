@@ -17,7 +17,7 @@ const PREFIX: &str = "workerpool-";
 const LONGEST_NAME: usize = 40;
 
 /// Each wave is a window and an approval of its own; nobody wants more of them than this.
-const MOST_WAVES: usize = 20;
+const MAX_WAVES: usize = 20;
 
 /// Paused pools wait while a wave is watched; a week is a sixth of what the vendor allows for the whole update.
 const LONGEST_SOAK_MINUTES: u32 = 7 * 24 * 60;
@@ -151,8 +151,8 @@ impl CanarySpec {
             );
             return Err(SpecError::Wrong(cause));
         }
-        if self.waves.is_empty() || self.waves.len() > MOST_WAVES {
-            return Err(SpecError::Wrong(format!("there are {} waves, 1 to {MOST_WAVES} are allowed", self.waves.len())));
+        if self.waves.is_empty() || self.waves.len() > MAX_WAVES {
+            return Err(SpecError::Wrong(format!("there are {} waves, 1 to {MAX_WAVES} are allowed", self.waves.len())));
         }
         if self.soak_minutes > LONGEST_SOAK_MINUTES {
             let minutes = self.soak_minutes;

@@ -14,16 +14,16 @@ fn asked_for(text: &str) -> DesiredUpdate {
 
 #[test]
 fn a_request_is_recognised_wherever_it_got_to() {
-    let check = |edit: &dyn Fn(&mut Snapshot), expect: &dyn Fn(&Standing) -> bool| {
+    let check = |edit: &dyn Fn(&mut Snapshot), expect: &dyn Fn(&UpdateRequestState) -> bool| {
         let mut snapshot = healthy();
         let request = request(&snapshot);
         edit(&mut snapshot);
         let standing = request.standing(snapshot.version().unwrap());
         assert!(expect(&standing), "{standing:?}");
     };
-    let ours = |standing: &Standing| matches!(standing, Standing::Ours(_));
-    let untouched = |standing: &Standing| matches!(standing, Standing::Untouched(_));
-    let foreign = |standing: &Standing| matches!(standing, Standing::Foreign(_));
+    let ours = |standing: &UpdateRequestState| matches!(standing, UpdateRequestState::Ours(_));
+    let untouched = |standing: &UpdateRequestState| matches!(standing, UpdateRequestState::Untouched(_));
+    let foreign = |standing: &UpdateRequestState| matches!(standing, UpdateRequestState::Foreign(_));
     check(&|_| {}, &untouched);
     check(&|snapshot| version(snapshot, |version| version.spec.desired_update = Some(asked_for("4.17.9"))), &ours);
     check(&|snapshot| version(snapshot, |version| version.spec.desired_update = Some(asked_for("4.17.10"))), &foreign);
@@ -49,7 +49,7 @@ fn an_older_entry_of_the_history_with_the_same_image_is_an_older_update() {
         version.status.history.push(older);
     });
     let request = request(&snapshot);
-    assert!(matches!(request.standing(snapshot.version().unwrap()), Standing::Untouched(_)));
+    assert!(matches!(request.standing(snapshot.version().unwrap()), UpdateRequestState::Untouched(_)));
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn risks_that_an_administrator_accepted_stay_accepted() {
 fn a_request_left_lying_for_five_minutes_is_refused() {
     let mut snapshot = healthy();
     version(&mut snapshot, |version| version.spec.desired_update = Some(asked_for("4.17.9")));
-    let mut take_up = TakeUp::default();
+    let mut take_up = UpdateAcceptance::default();
     let mut check = |minute: i64, snapshot: &Snapshot, expect: Option<&str>| {
         let verdict = take_up.late(snapshot, &release("4.17.9"), at(minute));
         assert_eq!(verdict.as_ref().map(ToString::to_string).as_deref(), expect);

@@ -12,7 +12,7 @@ use crate::condition::{Concern, Reason, Verdict};
 use crate::rbac::{OPERATOR_GROUP, Permission, READ_VERSION, WAIT, on};
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::release::{Minor, present};
-use crate::wait::{Wait, wait_for};
+use crate::wait::{WaitOptions, wait_for};
 
 /// Names the release for which credentials are prepared; only its minor release counts. The operator ignores a value that is no
 /// release, without a word.
@@ -137,7 +137,7 @@ impl Activity for AwaitCredentialsUpgradeable {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<CredentialsUpgradeable, ActivityError> {
-        let seen = wait_for(&cx, Wait::default(), upgradeable).await?;
+        let seen = wait_for(&cx, WaitOptions::default(), upgradeable).await?;
         Ok(CredentialsUpgradeable { evidence: seen.evidence })
     }
 }

@@ -57,7 +57,7 @@ impl Activity for RunCcoctl {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<CcoctlRan, ActivityError> {
         // What it changes is no object of the cluster, so no call to the cluster would notice.
-        cx.world().still_ours("ccoctl").await?;
+        cx.world().check_lease("ccoctl").await?;
         self.make(command::find("ccoctl").as_deref()).await
     }
 

@@ -106,7 +106,7 @@ mod tests {
     use std::fs::write;
 
     use serde_json::json;
-    use windlass_cluster::testing::{Server, attempt};
+    use windlass_cluster::testing::{FakeApiServer, attempt};
     use windlass_cluster::views::TlsSecret;
 
     use super::*;
@@ -120,8 +120,8 @@ mod tests {
     }
 
     /// A server that has `ingress` as wished, and its secret; and `storage` otherwise.
-    fn server() -> Server {
-        let server = Server::healthy();
+    fn server() -> FakeApiServer {
+        let server = FakeApiServer::healthy();
         for text in [request("ingress", "AWS", "dns:write"), request("storage", "AWS", "disk:read")] {
             let mut object: CredentialsRequest = serde_json::from_str(&text).unwrap();
             object.metadata.namespace = None;

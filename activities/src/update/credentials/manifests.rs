@@ -8,14 +8,14 @@ use windlass_cluster::views::{CredentialsRequest, SecretRef, View as _};
 use windlass_engine::ActivityError;
 
 /// A release has some ten requests for a cloud; a directory with hundreds of files is another one.
-const MOST_FILES: usize = 500;
+const MAX_FILES: usize = 500;
 /// A manifest has a few kilobytes.
 const LARGEST: u64 = 1 << 20;
 
 /// What a manifest is and is called.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Named {
+struct ManifestId {
     kind: String,
     metadata: SecretRef,
 }
@@ -26,7 +26,7 @@ pub(super) async fn requests(directory: &Path) -> Result<Option<Vec<CredentialsR
     let mut found = Vec::new();
     for file in files {
         let text = text_of(&file).await?;
-        let kinds: Vec<Named> = documents(&file, &text)?;
+        let kinds: Vec<ManifestId> = documents(&file, &text)?;
         if kinds.iter().any(|named| named.kind == "CredentialsRequest") {
             let requests: Vec<CredentialsRequest> = documents(&file, &text)?;
             found.extend(
@@ -51,7 +51,7 @@ pub(super) async fn secrets(directory: &Path) -> Result<BTreeSet<SecretRef>, Act
     let mut found = BTreeSet::new();
     for file in files(directory).await?.unwrap_or_default() {
         let text = text_of(&file).await?;
-        let named: Vec<Named> = documents(&file, &text)?;
+        let named: Vec<ManifestId> = documents(&file, &text)?;
         found.extend(named.into_iter().filter(|named| named.kind == "Secret").map(|named| named.metadata));
     }
     Ok(found)
@@ -72,9 +72,9 @@ async fn files(directory: &Path) -> Result<Option<Vec<PathBuf>>, ActivityError> 
         if path.extension().is_some_and(|extension| matches!(extension.to_str(), Some("yaml" | "yml" | "json"))) {
             files.push(path);
         }
-        if files.len() > MOST_FILES {
+        if files.len() > MAX_FILES {
             let message =
-                format!("directory {} has more than {MOST_FILES} manifests; check that it is the right one", directory.display());
+                format!("directory {} has more than {MAX_FILES} manifests; check that it is the right one", directory.display());
             return Err(ActivityError::permanent("too-many-files", message));
         }
     }

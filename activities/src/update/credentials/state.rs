@@ -109,9 +109,9 @@ impl Activity for ReadCredentials {
         let root_name = ROOT.iter().find(|(name, _)| *name == platform).map(|(_, secret)| *secret);
         let root = match root_name {
             Some(name) => look_up(cluster, "kube-system", name).await?,
-            None => Found::Absent,
+            None => SecretLookup::Absent,
         };
-        let facts = Facts {
+        let facts = CredentialFacts {
             at: Minor::of(&present(&version)?.version),
             credential: cluster.get(None, "cluster").await?,
             authentication: cluster.get(None, "cluster").await?,
@@ -169,15 +169,15 @@ pub(super) async fn absent<'a>(
     let mut missing = Vec::new();
     for secret in secrets.filter(|secret| !secret.name.is_empty()) {
         match look_up(cluster, &secret.namespace, &secret.name).await? {
-            Found::Absent => missing.push(secret.to_string()),
-            Found::There(_) | Found::Hidden => {}
+            SecretLookup::Absent => missing.push(secret.to_string()),
+            SecretLookup::There(_) | SecretLookup::Hidden => {}
         }
     }
     Ok(missing)
 }
 
 /// What a look for a secret brought.
-enum Found {
+enum SecretLookup {
     There(Box<TlsSecret>),
     Absent,
     /// The login may not look; most should not, and what can't be seen is not called missing.
@@ -185,38 +185,39 @@ enum Found {
 }
 
 /// Looks for a secret, metadata only.
-async fn look_up(cluster: &Cluster, namespace: &str, name: &str) -> Result<Found, ActivityError> {
+async fn look_up(cluster: &Cluster, namespace: &str, name: &str) -> Result<SecretLookup, ActivityError> {
     match cluster.get_metadata::<TlsSecret>(Some(namespace), name).await {
-        Ok(found) => Ok(found.map_or(Found::Absent, |secret| Found::There(Box::new(secret)))),
-        Err(error) if error.is_forbidden() => Ok(Found::Hidden),
+        Ok(found) => Ok(found.map_or(SecretLookup::Absent, |secret| SecretLookup::There(Box::new(secret)))),
+        Err(error) if error.is_forbidden() => Ok(SecretLookup::Hidden),
         Err(error) => Err(error.into()),
     }
 }
 
 /// What the cluster tells.
-struct Facts {
+struct CredentialFacts {
     at: Minor,
     credential: Option<CloudCredential>,
     authentication: Option<Authentication>,
     operator: Option<ClusterOperator>,
     root_name: Option<&'static str>,
-    root: Found,
+    root: SecretLookup,
     platform: String,
 }
 
-impl Facts {
+impl CredentialFacts {
     fn state(self) -> CredentialsState {
         let wished = self.credential.as_ref().map(|found| found.spec.credentials_mode.as_str()).unwrap_or_default();
         let found = match &self.root {
-            Found::There(root) => root.annotation(ROOT_MODE).unwrap_or_default(),
-            Found::Absent | Found::Hidden => "",
+            SecretLookup::There(root) => root.annotation(ROOT_MODE).unwrap_or_default(),
+            SecretLookup::Absent | SecretLookup::Hidden => "",
         };
         let mode = match (wished, found, self.root_name) {
             ("Manual", ..) => CredentialsMode::Manual,
             ("Passthrough", ..) | ("", "passthrough", _) | ("", _, None) => CredentialsMode::Passthrough,
             _ => CredentialsMode::Mint,
         };
-        let root_missing = self.root_name.filter(|_| matches!(self.root, Found::Absent) && mode != CredentialsMode::Manual);
+        let root_missing =
+            self.root_name.filter(|_| matches!(self.root, SecretLookup::Absent) && mode != CredentialsMode::Manual);
         let issuer = self.authentication.map(|found| found.spec.service_account_issuer).unwrap_or_default();
         let objection = self.operator.as_ref().and_then(|operator| operator.condition("Upgradeable"));
         let objection = objection.filter(|upgradeable| upgradeable.status == Status::False);
@@ -239,18 +240,20 @@ mod tests {
     use super::*;
     use crate::testing::release;
 
-    fn facts(mode: &str, root: Option<&str>, issuer: &str, platform: &'static str) -> Facts {
+    fn facts(mode: &str, root: Option<&str>, issuer: &str, platform: &'static str) -> CredentialFacts {
         let root_name = ROOT.iter().find(|(name, _)| *name == platform).map(|(_, secret)| *secret);
         let from = |value| serde_json::from_value::<CloudCredential>(value).unwrap();
-        Facts {
+        CredentialFacts {
             at: "4.16".parse().unwrap(),
             credential: Some(from(json!({
                 "metadata": {"name": "cluster", "annotations": {UPGRADEABLE_TO: "4.16.2"}}, "spec": {"credentialsMode": mode}
             }))),
             authentication: serde_json::from_value(json!({"spec": {"serviceAccountIssuer": issuer}})).unwrap(),
             operator: None,
-            root: root.map_or(Found::Absent, |mode| {
-                Found::There(Box::new(serde_json::from_value(json!({"metadata": {"annotations": {ROOT_MODE: mode}}})).unwrap()))
+            root: root.map_or(SecretLookup::Absent, |mode| {
+                SecretLookup::There(Box::new(
+                    serde_json::from_value(json!({"metadata": {"annotations": {ROOT_MODE: mode}}})).unwrap(),
+                ))
             }),
             root_name,
             platform: platform.to_owned(),
@@ -260,7 +263,7 @@ mod tests {
     #[test]
     fn the_mode_is_what_is_wished_or_what_the_root_credentials_are_good_for() {
         use CredentialsMode::{Manual, Mint, Passthrough};
-        let check = |facts: Facts, mode: CredentialsMode, ccoctl: bool, missing: &[&str]| {
+        let check = |facts: CredentialFacts, mode: CredentialsMode, ccoctl: bool, missing: &[&str]| {
             let state = facts.state();
             assert_eq!((state.mode, state.ccoctl), (mode, ccoctl));
             assert_eq!(state.missing_secrets, missing);
@@ -269,7 +272,7 @@ mod tests {
         check(facts("", Some("passthrough"), "", "AWS"), Passthrough, false, &[]);
         check(facts("Mint", Some("mint"), "", "AWS"), Mint, false, &[]);
         check(facts("Mint", None, "", "AWS"), Mint, false, &["kube-system/aws-creds"]);
-        check(Facts { root: Found::Hidden, ..facts("Mint", None, "", "AWS") }, Mint, false, &[]);
+        check(CredentialFacts { root: SecretLookup::Hidden, ..facts("Mint", None, "", "AWS") }, Mint, false, &[]);
         check(facts("", None, "", "BareMetal"), Passthrough, false, &[]);
         check(facts("Manual", None, "", "Azure"), Manual, false, &[]);
         check(facts("Manual", None, "https://issuer.example.com", "AWS"), Manual, true, &[]);

@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 use windlass_cluster::testing::fixtures::{at, healthy};
-use windlass_cluster::testing::{POOLS, Server, VERSIONS, attempt};
+use windlass_cluster::testing::{FakeApiServer, POOLS, VERSIONS, attempt};
 
 use super::*;
 
@@ -43,7 +43,7 @@ fn paused(name: &str, since: i64) -> PausedPool {
 }
 
 /// What comes to pass, and in how many days.
-fn check(facts: &Facts, expect: &[(&str, i64)]) {
+fn check(facts: &DeadlineFacts, expect: &[(&str, i64)]) {
     let found: Vec<(String, Timestamp)> = deadlines(facts).into_iter().map(|deadline| (deadline.what, deadline.at)).collect();
     let expect: Vec<(String, Timestamp)> = expect.iter().map(|(what, day)| ((*what).to_owned(), days(*day))).collect();
     assert_eq!(found, expect);
@@ -58,7 +58,7 @@ fn paused_pools_miss_the_new_signer_until_4_12() {
     let judge = |applied: &str, from: Option<i64>, since: Option<i64>, expect: &[(&str, i64)]| {
         let paused = since.map(|since| paused("worker", since)).into_iter().collect();
         let signers = vec![kubelet_signer(from, 165)];
-        check(&Facts { version: version(applied), pools: Vec::new(), signers, paused }, expect);
+        check(&DeadlineFacts { version: version(applied), pools: Vec::new(), signers, paused }, expect);
     };
     judge("4.12.40", Some(-200), None, &[replaced, ends]);
     judge("4.12.40", Some(-200), Some(-10), &[limit(-10), replaced, ends]);
@@ -76,7 +76,7 @@ fn the_applied_release_counts_not_the_one_under_way() {
     let mut under_way = version.status.history[0].clone();
     (under_way.state, under_way.version) = (windlass_cluster::views::HistoryState::Partial, "4.13.1".to_owned());
     version.status.history.insert(0, under_way);
-    let facts = Facts { version, pools: Vec::new(), signers: vec![kubelet_signer(Some(-200), 165)], paused: Vec::new() };
+    let facts = DeadlineFacts { version, pools: Vec::new(), signers: vec![kubelet_signer(Some(-200), 165)], paused: Vec::new() };
     assert_eq!(deadlines(&facts)[0].at, days(92));
 }
 
@@ -92,7 +92,8 @@ fn signers_and_pauses_have_an_end_and_rotating_certificates_of_pools_have_none()
         pool("master", false, &[("CN=kube-csr-signer_@1772000000", 2)]),
         pool("worker", false, &[("CN=admin-kubeconfig-signer", 900), ("CN=kube-csr-signer_@1772000000", 2)]),
     ];
-    let facts = Facts { version: version("4.16.20"), pools, signers, paused: vec![paused("worker", 0), paused("infra", -30)] };
+    let facts =
+        DeadlineFacts { version: version("4.16.20"), pools, signers, paused: vec![paused("worker", 0), paused("infra", -30)] };
     check(
         &facts,
         &[
@@ -116,7 +117,7 @@ fn a_person_is_told_two_weeks_before_and_pressed_one_week_before() {
 
 #[tokio::test(start_paused = true)]
 async fn deadlines_are_read_from_the_cluster() {
-    let server = Server::healthy();
+    let server = FakeApiServer::healthy();
     server.put(&kubelet_signer(Some(-285), 80));
     let since = text(days(-5));
     server.edit(VERSIONS, "version", |version| version["status"]["history"][0]["version"] = "4.12.40".into());

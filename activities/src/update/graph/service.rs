@@ -20,7 +20,7 @@ const DEFAULT: &str = "https://api.openshift.com/api/upgrades_info/v1/graph";
 const MULTI: &str = "multi";
 
 /// The service works the graph out for each request.
-const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The public certificates that the cluster trusts, and that of its own ingress, behind which a private update service is.
 const AUTHORITIES: (&str, [&str; 2], &str) =
@@ -75,10 +75,10 @@ fn path_and_query(url: &Uri, query: &str) -> String {
 
 /// Asks directly or through each proxy that is set, in this order: the kubeconfig's, the environment's, the cluster's.
 async fn ask(cluster: &Cluster, url: &Uri, path: &str) -> Result<Vec<u8>, String> {
-    let mut trusted = Trusted::default();
+    let mut trusted = ClusterCaBundle::default();
     let mut causes = Vec::new();
     let mut tried: Vec<Option<Uri>> = Vec::new();
-    for place in [ProxyPlace::Kubeconfig, ProxyPlace::Environment, ProxyPlace::Cluster] {
+    for place in [ProxySource::Kubeconfig, ProxySource::Environment, ProxySource::Cluster] {
         let Some(proxy) = place.proxy(cluster, url).await.filter(|proxy| !tried.contains(proxy)) else { continue };
         match attempt(cluster, url, path, proxy.as_ref(), &mut trusted).await {
             Ok(answer) if answer.status.is_success() => return Ok(answer.body),
@@ -95,13 +95,13 @@ async fn ask(cluster: &Cluster, url: &Uri, path: &str) -> Result<Vec<u8>, String
 
 /// Where a proxy is set.
 #[derive(Clone, Copy)]
-enum ProxyPlace {
+enum ProxySource {
     Kubeconfig,
     Environment,
     Cluster,
 }
 
-impl ProxyPlace {
+impl ProxySource {
     /// The proxy that is set here for an address, `Some(None)` for the direct way; none if this place says nothing.
     async fn proxy(self, cluster: &Cluster, url: &Uri) -> Option<Option<Uri>> {
         let first = |names: &[&str]| names.iter().find_map(|name| std::env::var(name).ok().filter(|value| !value.is_empty()));
@@ -143,9 +143,9 @@ fn proxy_address(text: &str) -> Option<Uri> {
 
 /// The authorities that the cluster trusts; read once, and only if this machine's are not enough.
 #[derive(Default)]
-struct Trusted(Option<Result<Vec<Vec<u8>>, String>>);
+struct ClusterCaBundle(Option<Result<Vec<Vec<u8>>, String>>);
 
-impl Trusted {
+impl ClusterCaBundle {
     async fn read(&mut self, cluster: &Cluster) -> Result<Vec<Vec<u8>>, String> {
         if self.0.is_none() {
             self.0 = Some(authorities(cluster).await);
@@ -176,7 +176,7 @@ async fn attempt(
     url: &Uri,
     path: &str,
     proxy: Option<&Uri>,
-    trusted: &mut Trusted,
+    trusted: &mut ClusterCaBundle,
 ) -> Result<HttpResponse, String> {
     let cause = match exchange(cluster, url, path, proxy, None).await {
         Err(cause) if cause.contains("certificate") => cause,
@@ -202,7 +202,7 @@ async fn exchange(
         server: base.parse().map_err(|error| format!("{base:?} is not a valid address: {error}"))?,
         path,
         accept: "application/json",
-        limit: ANSWER_LIMIT,
+        limit: RESPONSE_TIMEOUT,
         proxy: proxy.cloned(),
         authorities,
         ..HttpGet::default()

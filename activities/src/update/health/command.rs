@@ -4,11 +4,11 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::process::Command;
 
-use super::finding::Finding;
+use super::finding::ProbeFinding;
 use super::spec::CommandProbe;
 
 /// Runs a command and judges how it ends. What it prints is not read: it may hold secrets, and findings are recorded.
-pub(super) async fn look(probe: &CommandProbe) -> Finding {
+pub(super) async fn look(probe: &CommandProbe) -> ProbeFinding {
     let who = format!("command {}", probe.program);
     let mut command = Command::new(&probe.program);
     command.args(&probe.args).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
@@ -16,17 +16,17 @@ pub(super) async fn look(probe: &CommandProbe) -> Finding {
     command.process_group(0).kill_on_drop(true);
     let mut child = match command.spawn() {
         Ok(child) => child,
-        Err(error) => return Finding::bad(who, format!("cannot be started: {error}")),
+        Err(error) => return ProbeFinding::unhealthy(who, format!("cannot be started: {error}")),
     };
     let group = Group(child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)));
     let limit = Duration::from_secs(probe.timeout_seconds.into());
     let ended = tokio::time::timeout(limit, child.wait()).await;
     drop(group);
     match ended {
-        Err(_) => Finding::bad(who, format!("did not end within {} s and was killed", probe.timeout_seconds)),
-        Ok(Err(error)) => Finding::bad(who, format!("could not be waited for: {error}")),
-        Ok(Ok(status)) if status.success() => Finding::well(who, "succeeded"),
-        Ok(Ok(status)) => Finding::bad(who, format!("ended with {status} (run it by hand to see why)")),
+        Err(_) => ProbeFinding::unhealthy(who, format!("did not end within {} s and was killed", probe.timeout_seconds)),
+        Ok(Err(error)) => ProbeFinding::unhealthy(who, format!("could not be waited for: {error}")),
+        Ok(Ok(status)) if status.success() => ProbeFinding::healthy(who, "succeeded"),
+        Ok(Ok(status)) => ProbeFinding::unhealthy(who, format!("ended with {status} (run it by hand to see why)")),
     }
 }
 

@@ -4,36 +4,36 @@ use std::fmt;
 
 /// What one probe said.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Finding {
-    who: String,
-    said: String,
-    pub(super) state: State,
+pub(super) struct ProbeFinding {
+    probe: String,
+    message: String,
+    pub(super) state: ProbeState,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum State {
-    Well,
-    Bad,
+pub(super) enum ProbeState {
+    Healthy,
+    Unhealthy,
     /// It could not be asked, which says nothing of the applications.
     Unknown,
 }
 
-impl Finding {
-    pub(super) fn well(who: impl Into<String>, said: impl Into<String>) -> Self {
-        Self { who: who.into(), said: said.into(), state: State::Well }
+impl ProbeFinding {
+    pub(super) fn healthy(probe: impl Into<String>, message: impl Into<String>) -> Self {
+        Self { probe: probe.into(), message: message.into(), state: ProbeState::Healthy }
     }
 
-    pub(super) fn bad(who: impl Into<String>, said: impl Into<String>) -> Self {
-        Self { who: who.into(), said: said.into(), state: State::Bad }
+    pub(super) fn unhealthy(probe: impl Into<String>, message: impl Into<String>) -> Self {
+        Self { probe: probe.into(), message: message.into(), state: ProbeState::Unhealthy }
     }
 
-    pub(super) fn unknown(who: impl Into<String>, said: impl Into<String>) -> Self {
-        Self { who: who.into(), said: said.into(), state: State::Unknown }
+    pub(super) fn unknown(probe: impl Into<String>, message: impl Into<String>) -> Self {
+        Self { probe: probe.into(), message: message.into(), state: ProbeState::Unknown }
     }
 }
 
-impl fmt::Display for Finding {
+impl fmt::Display for ProbeFinding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.who, self.said)
+        write!(f, "{}: {}", self.probe, self.message)
     }
 }

@@ -1,34 +1,34 @@
 use windlass_cluster::Cluster;
 use windlass_cluster::http_get::HttpResponse;
 
-use super::ask::{Access, ask, trimmed};
-use super::finding::Finding;
+use super::finding::ProbeFinding;
+use super::request::{ProbeCredentials, ask, trimmed};
 use super::spec::HttpProbe;
 
 /// Asks an address. That it does not answer is what an unwell application does.
-pub(super) async fn look(cluster: &Cluster, probe: &HttpProbe) -> Finding {
+pub(super) async fn look(cluster: &Cluster, probe: &HttpProbe) -> ProbeFinding {
     let who = format!("http {}", probe.name());
     let allowed = |url: String| if probe.url_file.is_some() { cluster.plain_http().check(&url).map(|()| url) } else { Ok(url) };
     let url = match probe.address().and_then(allowed) {
         Ok(url) => url,
-        Err(cause) => return Finding::unknown(who, cause),
+        Err(cause) => return ProbeFinding::unknown(who, cause),
     };
-    match ask(cluster, &url, Access { token_file: None, ca_file: probe.ca_file.as_deref() }).await {
+    match ask(cluster, &url, ProbeCredentials { token_file: None, ca_file: probe.ca_file.as_deref() }).await {
         Ok(answer) => judge(who, probe, &answer),
-        Err(cause) => Finding::bad(who, format!("does not answer: {cause}")),
+        Err(cause) => ProbeFinding::unhealthy(who, format!("does not answer: {cause}")),
     }
 }
 
-fn judge(who: String, probe: &HttpProbe, answer: &HttpResponse) -> Finding {
+fn judge(who: String, probe: &HttpProbe, answer: &HttpResponse) -> ProbeFinding {
     let (code, body) = (answer.status.as_u16(), String::from_utf8_lossy(&answer.body));
     // Error pages repeat the path that was asked for.
     let shown = if probe.url_file.is_some() { String::new() } else { format!(": {}", trimmed(&body)) };
     if code != probe.expect_status {
-        return Finding::bad(who, format!("answered {code}, not {}{shown}", probe.expect_status));
+        return ProbeFinding::unhealthy(who, format!("answered {code}, not {}{shown}", probe.expect_status));
     }
     match &probe.contains {
-        Some(text) if !body.contains(text) => Finding::bad(who, format!("answered {code} without {text:?}{shown}")),
-        Some(_) | None => Finding::well(who, format!("answered {code}")),
+        Some(text) if !body.contains(text) => ProbeFinding::unhealthy(who, format!("answered {code} without {text:?}{shown}")),
+        Some(_) | None => ProbeFinding::healthy(who, format!("answered {code}")),
     }
 }
 

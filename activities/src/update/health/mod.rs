@@ -2,13 +2,13 @@
 //!
 //! A specification holds references to secrets, a token's file and never a token: it stands in the journal as it is.
 
-mod ask;
 mod command;
 mod finding;
 mod http_probe;
 mod probe;
 mod prometheus;
+mod request;
 mod spec;
 
-pub use probe::{ProbeHealth, ProbesWell};
+pub use probe::{ProbeHealth, ProbesPassed};
 pub use spec::{CommandProbe, HealthProbes, HttpProbe, PrometheusProbe};

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
-use super::finding::{Finding, State};
+use super::finding::{ProbeFinding, ProbeState};
 use super::spec::HealthProbes;
 use super::{command, http_probe, prometheus};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
@@ -29,7 +29,7 @@ pub struct ProbeHealth {
 
 /// That every probe was well.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct ProbesWell {
+pub struct ProbesPassed {
     /// What each of them said.
     pub evidence: Vec<String>,
 }
@@ -38,20 +38,20 @@ impl Activity for ProbeHealth {
     const NAME: ActivityName = ActivityName::new("probe-health");
     const EFFECT: Effect = Effect::Observe;
     type World = Cluster;
-    type Output = ProbesWell;
+    type Output = ProbesPassed;
 
     fn summary(&self) -> String {
         format!("run the health probes for {}", self.label)
     }
 
-    fn assumed(&self) -> Option<ProbesWell> {
-        Some(ProbesWell { evidence: vec![ASSUMED.to_owned()] })
+    fn assumed(&self) -> Option<ProbesPassed> {
+        Some(ProbesPassed { evidence: vec![ASSUMED.to_owned()] })
     }
 
-    async fn run(self, cx: ActivityContext<Cluster>) -> Result<ProbesWell, ActivityError> {
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<ProbesPassed, ActivityError> {
         let mut findings = look(cx.world(), &self.probes).await;
         for _ in 1..TRIES {
-            let troubles = in_words(findings.iter().filter(|finding| finding.state != State::Well));
+            let troubles = describe(findings.iter().filter(|finding| finding.state != ProbeState::Healthy));
             if troubles.is_empty() {
                 break;
             }
@@ -76,7 +76,7 @@ impl ClusterActivity for ProbeHealth {
     }
 }
 
-async fn look(cluster: &Cluster, probes: &HealthProbes) -> Vec<Finding> {
+async fn look(cluster: &Cluster, probes: &HealthProbes) -> Vec<ProbeFinding> {
     let alerts = async {
         match &probes.prometheus {
             Some(probe) => Some(prometheus::look(cluster, probe).await),
@@ -89,23 +89,23 @@ async fn look(cluster: &Cluster, probes: &HealthProbes) -> Vec<Finding> {
     alerts.into_iter().chain(answers).chain(commands).collect()
 }
 
-fn judge(findings: &[Finding]) -> Result<ProbesWell, ActivityError> {
-    let of = |state: State| findings.iter().filter(move |finding| finding.state == state);
-    if of(State::Bad).next().is_some() {
-        let message = in_words(of(State::Bad).chain(of(State::Unknown)));
+fn judge(findings: &[ProbeFinding]) -> Result<ProbesPassed, ActivityError> {
+    let of = |state: ProbeState| findings.iter().filter(move |finding| finding.state == state);
+    if of(ProbeState::Unhealthy).next().is_some() {
+        let message = describe(of(ProbeState::Unhealthy).chain(of(ProbeState::Unknown)));
         return Err(ActivityError::permanent("not-well", message));
     }
-    if of(State::Unknown).next().is_some() {
-        return Err(ActivityError::transient("not-known", in_words(of(State::Unknown))));
+    if of(ProbeState::Unknown).next().is_some() {
+        return Err(ActivityError::transient("not-known", describe(of(ProbeState::Unknown))));
     }
     let mut evidence: Vec<String> = findings.iter().map(ToString::to_string).collect();
     if evidence.is_empty() {
         evidence.push("no probes are configured".to_owned());
     }
-    Ok(ProbesWell { evidence })
+    Ok(ProbesPassed { evidence })
 }
 
-fn in_words<'a>(findings: impl Iterator<Item = &'a Finding>) -> String {
+fn describe<'a>(findings: impl Iterator<Item = &'a ProbeFinding>) -> String {
     findings.map(ToString::to_string).collect::<Vec<_>>().join("; ")
 }
 
@@ -117,16 +117,17 @@ mod tests {
 
     #[test]
     fn bad_news_are_for_good_and_no_news_are_asked_for_again() {
-        let check = |findings: &[Finding], expect: Result<&[&str], (FailureKind, &str)>| {
-            let outcome = judge(findings).map(|well| well.evidence).map_err(|error| (error.kind, error.message));
+        let check = |findings: &[ProbeFinding], expect: Result<&[&str], (FailureKind, &str)>| {
+            let outcome = judge(findings).map(|healthy| healthy.evidence).map_err(|error| (error.kind, error.message));
             let expect = expect.map(|lines| lines.iter().map(ToString::to_string).collect());
             assert_eq!(outcome, expect.map_err(|(kind, text)| (kind, text.to_owned())));
         };
-        let (well, bad) = (Finding::well("http shop", "answered 200"), Finding::bad("command check", "ended with 1"));
-        let unknown = Finding::unknown("alerts", "no token");
+        let (healthy, unhealthy) =
+            (ProbeFinding::healthy("http shop", "answered 200"), ProbeFinding::unhealthy("command check", "ended with 1"));
+        let unknown = ProbeFinding::unknown("alerts", "no token");
         check(&[], Ok(&["no probes are configured"]));
-        check(std::slice::from_ref(&well), Ok(&["http shop: answered 200"]));
-        check(&[unknown.clone(), well.clone()], Err((FailureKind::Transient, "alerts: no token")));
-        check(&[unknown, well, bad], Err((FailureKind::Permanent, "command check: ended with 1; alerts: no token")));
+        check(std::slice::from_ref(&healthy), Ok(&["http shop: answered 200"]));
+        check(&[unknown.clone(), healthy.clone()], Err((FailureKind::Transient, "alerts: no token")));
+        check(&[unknown, healthy, unhealthy], Err((FailureKind::Permanent, "command check: ended with 1; alerts: no token")));
     }
 }

@@ -4,8 +4,8 @@ use serde::Deserialize;
 use windlass_cluster::Cluster;
 use windlass_cluster::http_get::HttpResponse;
 
-use super::ask::{Access, ask, trimmed};
-use super::finding::Finding;
+use super::finding::ProbeFinding;
+use super::request::{ProbeCredentials, ask, trimmed};
 use super::spec::PrometheusProbe;
 use crate::text::list;
 
@@ -14,10 +14,10 @@ use crate::text::list;
 const RAISED_BY_US: [&str; 1] = ["MachineConfigControllerPausedPoolKubeletCA"];
 
 /// How many alerts one line names.
-const NAMED: usize = 10;
+const MAX_LISTED: usize = 10;
 
 #[derive(Deserialize)]
-struct Reply {
+struct AlertsResponse {
     #[serde(default)]
     status: String,
     #[serde(default)]
@@ -29,13 +29,13 @@ struct Reply {
 #[derive(Default, Deserialize)]
 struct Alerts {
     #[serde(default, deserialize_with = "windlass_cluster::views::nullable")]
-    alerts: Vec<Alert>,
+    alerts: Vec<PrometheusAlert>,
 }
 
 /// One alert, as Prometheus tells it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Alert {
+struct PrometheusAlert {
     labels: BTreeMap<String, String>,
     annotations: BTreeMap<String, String>,
     state: String,
@@ -43,18 +43,18 @@ struct Alert {
 }
 
 /// Asks for the critical alerts that fire.
-pub(super) async fn look(cluster: &Cluster, probe: &PrometheusProbe) -> Finding {
+pub(super) async fn look(cluster: &Cluster, probe: &PrometheusProbe) -> ProbeFinding {
     let url = format!("{}/api/v1/alerts", probe.url.trim_end_matches('/'));
-    let access = Access { token_file: probe.token_file.as_deref(), ca_file: probe.ca_file.as_deref() };
+    let access = ProbeCredentials { token_file: probe.token_file.as_deref(), ca_file: probe.ca_file.as_deref() };
     let alerts = ask(cluster, &url, access).await.and_then(|answer| read(&answer));
     match alerts {
         Ok(alerts) => judge(alerts, &probe.allow),
-        Err(cause) => Finding::unknown("alerts", format!("can't be read from {}: {cause}", probe.url)),
+        Err(cause) => ProbeFinding::unknown("alerts", format!("can't be read from {}: {cause}", probe.url)),
     }
 }
 
-fn read(answer: &HttpResponse) -> Result<Vec<Alert>, String> {
-    let reply: Result<Reply, _> = serde_json::from_slice(&answer.body);
+fn read(answer: &HttpResponse) -> Result<Vec<PrometheusAlert>, String> {
+    let reply: Result<AlertsResponse, _> = serde_json::from_slice(&answer.body);
     match (answer.status.as_u16(), reply) {
         (401 | 403, _) => Err(format!("it answered {}; name a token_file that may read alerts", answer.status.as_u16())),
         (200, Ok(reply)) if reply.status == "success" => Ok(reply.data.alerts),
@@ -64,24 +64,25 @@ fn read(answer: &HttpResponse) -> Result<Vec<Alert>, String> {
     }
 }
 
-fn judge(mut alerts: Vec<Alert>, allow: &[String]) -> Finding {
+fn judge(mut alerts: Vec<PrometheusAlert>, allow: &[String]) -> ProbeFinding {
     alerts.retain(|alert| alert.state == "firing" && alert.label("severity") == "critical");
     alerts.sort();
-    let is_known = |alert: &Alert| RAISED_BY_US.contains(&alert.name()) || allow.iter().any(|name| name == alert.name());
-    let (known, grave): (Vec<Alert>, Vec<Alert>) = alerts.into_iter().partition(is_known);
+    let is_known =
+        |alert: &PrometheusAlert| RAISED_BY_US.contains(&alert.name()) || allow.iter().any(|name| name == alert.name());
+    let (known, grave): (Vec<PrometheusAlert>, Vec<PrometheusAlert>) = alerts.into_iter().partition(is_known);
     if !grave.is_empty() {
-        let lines: Vec<String> = grave.iter().map(Alert::in_words).collect();
-        return Finding::bad("alerts", list::entries(&lines, NAMED).join("; "));
+        let lines: Vec<String> = grave.iter().map(PrometheusAlert::describe).collect();
+        return ProbeFinding::unhealthy("alerts", list::entries(&lines, MAX_LISTED).join("; "));
     }
     let mut text = "no critical alert is firing".to_owned();
     if !known.is_empty() {
-        let names: Vec<&str> = known.iter().map(Alert::name).collect();
+        let names: Vec<&str> = known.iter().map(PrometheusAlert::name).collect();
         text = format!("{text} except those allowed: {}", names.join(", "));
     }
-    Finding::well("alerts", text)
+    ProbeFinding::healthy("alerts", text)
 }
 
-impl Alert {
+impl PrometheusAlert {
     fn label(&self, key: &str) -> &str {
         self.labels.get(key).map(String::as_str).unwrap_or_default()
     }
@@ -90,7 +91,7 @@ impl Alert {
         self.label("alertname")
     }
 
-    fn in_words(&self) -> String {
+    fn describe(&self) -> String {
         let whose: Vec<String> = ["namespace", "name", "node", "pod", "job"]
             .into_iter()
             .filter_map(|key| self.labels.get(key).map(|value| format!("{key} {value}")))

@@ -8,7 +8,7 @@ use windlass_cluster::{PlainHttp, shell};
 use crate::parse::{one_or_many, read_yaml};
 
 /// Each probe is asked at once with all others; more than this is a monitoring system, which has alerts.
-const MOST_PROBES: usize = 50;
+const MAX_PROBES: usize = 50;
 
 /// A check that takes longer belongs into a monitoring system, too.
 const LONGEST_COMMAND_SECONDS: u32 = 600;
@@ -158,8 +158,8 @@ impl HealthProbes {
 
     /// Refuses what can be seen to be wrong without asking anybody.
     pub fn check(&self) -> Result<(), String> {
-        if self.http.len() + self.commands.len() > MOST_PROBES {
-            return Err(format!("there are more than {MOST_PROBES} probes"));
+        if self.http.len() + self.commands.len() > MAX_PROBES {
+            return Err(format!("there are more than {MAX_PROBES} probes"));
         }
         if let Some(probe) = &self.prometheus {
             check_url(&probe.url)?;

@@ -3,14 +3,14 @@
 use semver::Version;
 use windlass_engine::ActivityError;
 
-use super::offers::{Market, Offer};
+use super::offers::{AvailableUpdates, Offer};
 use super::resolve::check_pullspec;
 use super::{Risk, Wanted};
 use crate::text::list;
 use crate::update::release::{Minor, Release};
 
 /// How many other releases a refusal names.
-const NAMED: usize = 3;
+const MAX_LISTED: usize = 3;
 
 /// What was chosen.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -21,7 +21,12 @@ pub(super) struct Choice {
 }
 
 /// Finds the release that is meant, or says why it must not or can't be it.
-pub(super) fn choose(from: &Release, wanted: &Wanted, market: &Market, accepted: &[String]) -> Result<Choice, ActivityError> {
+pub(super) fn choose(
+    from: &Release,
+    wanted: &Wanted,
+    market: &AvailableUpdates,
+    accepted: &[String],
+) -> Result<Choice, ActivityError> {
     let offers = with_accepted(market, accepted);
     match wanted {
         Wanted::Newest => newest(from, market, offers, accepted),
@@ -37,14 +42,14 @@ pub(super) fn choose(from: &Release, wanted: &Wanted, market: &Market, accepted:
 }
 
 /// The offers with the acceptances marked, newest first.
-fn with_accepted(market: &Market, accepted: &[String]) -> Vec<Offer> {
+fn with_accepted(market: &AvailableUpdates, accepted: &[String]) -> Vec<Offer> {
     let mut offers = market.offers.clone();
     offers.iter_mut().flat_map(|offer| &mut offer.risks).for_each(|risk| risk.accepted = accepted.contains(&risk.name));
     offers.sort_by(|a, b| b.release.version.cmp(&a.release.version));
     offers
 }
 
-fn newest(from: &Release, market: &Market, offers: Vec<Offer>, accepted: &[String]) -> Result<Choice, ActivityError> {
+fn newest(from: &Release, market: &AvailableUpdates, offers: Vec<Offer>, accepted: &[String]) -> Result<Choice, ActivityError> {
     if market.unread.is_some() {
         return Err(no_list(market));
     }
@@ -71,7 +76,7 @@ fn newest(from: &Release, market: &Market, offers: Vec<Offer>, accepted: &[Strin
 fn by_digest(
     from: &Release,
     image: &str,
-    market: &Market,
+    market: &AvailableUpdates,
     offers: &[Offer],
     accepted: &[String],
 ) -> Result<Choice, ActivityError> {
@@ -150,12 +155,12 @@ fn already_there(from: &Release) -> ActivityError {
     ActivityError::permanent("already-there", format!("the cluster is already at {}; there is nothing to do", from.title()))
 }
 
-fn no_list(market: &Market) -> ActivityError {
+fn no_list(market: &AvailableUpdates) -> ActivityError {
     let message = format!("no list of updates could be read: {}, or give the release by digest with --to-image", market.refusal);
     ActivityError::permanent("no-list", message)
 }
 
-fn not_offered(from: &Release, asked: &str, version: Option<&Version>, market: &Market) -> ActivityError {
+fn not_offered(from: &Release, asked: &str, version: Option<&Version>, market: &AvailableUpdates) -> ActivityError {
     if market.unread.is_some() {
         return no_list(market);
     }
@@ -171,7 +176,7 @@ fn not_offered(from: &Release, asked: &str, version: Option<&Version>, market: &
 }
 
 /// The offers that are nearest to a version.
-fn close_ones(market: &Market, version: Option<&Version>) -> String {
+fn close_ones(market: &AvailableUpdates, version: Option<&Version>) -> String {
     let distance = |offer: &&Offer| {
         version.map_or((0, 0), |wanted| {
             let near = &offer.release.version;
@@ -184,7 +189,7 @@ fn close_ones(market: &Market, version: Option<&Version>) -> String {
     if named.is_empty() {
         return "none".to_owned();
     }
-    list::entries(&named, NAMED).join(", ")
+    list::entries(&named, MAX_LISTED).join(", ")
 }
 
 /// A misspelt acceptance would look like an acceptance.

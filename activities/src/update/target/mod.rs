@@ -12,6 +12,6 @@ mod upstream;
 
 pub use disconnected::{CheckDisconnected, Disconnected, DisconnectedFinding};
 pub(crate) use offers::follows;
-pub use resolve::{ResolveTarget, Risk, Target, Wanted};
+pub use resolve::{ResolveTarget, Risk, UpdateTarget, Wanted};
 pub use risks::{CheckRisks, RisksChecked};
 pub use upstream::{SetUpstream, UpstreamSet, check_address};

@@ -20,7 +20,7 @@ pub(super) struct Offer {
 
 /// What is on offer, and who says so.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(super) struct Market {
+pub(super) struct AvailableUpdates {
     pub(super) offers: Vec<Offer>,
     pub(super) source: String,
     /// Releases that the graph has but offers no way to.
@@ -39,13 +39,13 @@ pub(super) async fn read(
     channel: Option<&Channel>,
     upstream: Option<&str>,
     graphs: &[String],
-) -> Result<Market, ActivityError> {
+) -> Result<AvailableUpdates, ActivityError> {
     if !graphs.is_empty() {
         let (graph, source) = saved::read(graphs, from).await?;
         return Ok(of_graph(&graph, version, from, source));
     }
     if follows(version, channel, upstream) {
-        return Ok(Market { offers: of_cluster(version), source: OWN_LIST.to_owned(), ..Market::default() });
+        return Ok(AvailableUpdates { offers: of_cluster(version), source: OWN_LIST.to_owned(), ..AvailableUpdates::default() });
     }
     let Some(channel) = channel else {
         let why = "the cluster has no channel set";
@@ -59,8 +59,13 @@ pub(super) async fn read(
     })
 }
 
-fn unread(why: &str, refusal: String) -> Market {
-    Market { unread: Some(why.to_owned()), refusal, source: "no list of updates".to_owned(), ..Market::default() }
+fn unread(why: &str, refusal: String) -> AvailableUpdates {
+    AvailableUpdates {
+        unread: Some(why.to_owned()),
+        refusal,
+        source: "no list of updates".to_owned(),
+        ..AvailableUpdates::default()
+    }
 }
 
 /// Whether the cluster's lists are those of the channel and server, and about the present wish.
@@ -91,7 +96,7 @@ fn as_risk(risk: &ConditionalRisk, state: Status) -> Risk {
 }
 
 /// What the graph offers; a risk that the cluster has not judged is unknown.
-fn of_graph(graph: &UpdateGraph, version: &ClusterVersion, from: &Release, source: String) -> Market {
+fn of_graph(graph: &UpdateGraph, version: &ClusterVersion, from: &Release, source: String) -> AvailableUpdates {
     let judged = |release: &Release, risk: &ConditionalRisk| {
         let known = version.status.conditional_updates.iter().find(|update| update.release.image == release.image);
         let known =
@@ -105,7 +110,7 @@ fn of_graph(graph: &UpdateGraph, version: &ClusterVersion, from: &Release, sourc
     let offers: Vec<Offer> = offers.collect();
     let reached = |release: &Release| offers.iter().any(|offer| offer.release.image == release.image);
     let unreachable = graph.releases().filter(|release| !reached(release)).collect();
-    Market { offers, source, unreachable, ..Market::default() }
+    AvailableUpdates { offers, source, unreachable, ..AvailableUpdates::default() }
 }
 
 #[cfg(test)]

@@ -89,7 +89,7 @@ pub struct ResolveTarget {
 
 /// The release that is meant.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Target {
+pub struct UpdateTarget {
     /// The release that the cluster has.
     pub from: Release,
     /// The release to update to; its version reads `0.0.0` if only the digest is known.
@@ -145,7 +145,7 @@ impl Activity for ResolveTarget {
     const NAME: ActivityName = ActivityName::new("resolve-target");
     const EFFECT: Effect = Effect::Observe;
     type World = Cluster;
-    type Output = Target;
+    type Output = UpdateTarget;
 
     fn summary(&self) -> String {
         match &self.channel {
@@ -154,7 +154,7 @@ impl Activity for ResolveTarget {
         }
     }
 
-    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Target, ActivityError> {
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdateTarget, ActivityError> {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
         let from = present(&version)?;
         let own = Some(version.spec.channel.as_str()).filter(|name| !name.is_empty()).map(Channel::from);
@@ -170,7 +170,7 @@ impl Activity for ResolveTarget {
             choice => choice?,
         };
         choice.notes.extend(under_way(&version));
-        Ok(Target {
+        Ok(UpdateTarget {
             from,
             release: choice.release,
             channel,
@@ -205,9 +205,9 @@ async fn pools_wait(cluster: &Cluster) -> Result<bool, ActivityError> {
 }
 
 /// The control plane has the release, and pools wait for it.
-fn only_pools(from: Release) -> Target {
+fn only_pools(from: Release) -> UpdateTarget {
     let note = format!("the control plane is at {} already: only the pools that are still paused are updated", from.title());
-    Target {
+    UpdateTarget {
         release: from.clone(),
         from,
         channel: None,

@@ -8,7 +8,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use windlass_engine::Timestamp;
 
-use super::super::{Calendar, CalendarError, Slot, Window};
+use super::super::{Calendar, CalendarError, RecurringWindow, Window};
 
 const ZONES: [&str; 6] = ["UTC", "Europe/Berlin", "America/New_York", "Australia/Lord_Howe", "America/Havana", "Asia/Kathmandu"];
 const MINUTE: Duration = Duration::from_secs(60);
@@ -63,12 +63,12 @@ fn allowed(calendar: &Calendar, local: NaiveDateTime) -> bool {
     let inside = |from: NaiveDateTime, until: NaiveDateTime| from <= local && local < until;
     let once = calendar.once.iter().any(|once| inside(once.from.0, once.until.0));
     let slot = calendar.slots.iter().any(|slot| match slot {
-        Slot::Weekly { days, from, until } => [0, 1].into_iter().any(|ago| {
+        RecurringWindow::Weekly { days, from, until } => [0, 1].into_iter().any(|ago| {
             let day = local.date() - Days::new(ago);
             let closes = if until <= from { day + Days::new(1) } else { day };
             days.iter().any(|named| named.0 == day.weekday()) && inside(from.on(day), until.on(closes))
         }),
-        Slot::Cron { cron, length } => (0..8 * 24 * 4).any(|quarters| {
+        RecurringWindow::Cron { cron, length } => (0..8 * 24 * 4).any(|quarters| {
             let floor = local - TimeDelta::minutes(i64::from(chrono::Timelike::minute(&local) % 15));
             let from = floor - TimeDelta::minutes(quarters * 15);
             TimeDelta::from_std(*length).is_ok_and(|length| inside(from, from + length))

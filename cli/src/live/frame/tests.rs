@@ -1,5 +1,5 @@
 use console::Style;
-use windlass_activities::condition::{Finding, NodeRollout, Phase, PoolRollout, Severity, WaitReport};
+use windlass_activities::condition::{Finding, NodePhase, NodeRollout, PoolRollout, Severity, WaitReport};
 use windlass_engine::view::RunView;
 use windlass_engine::{ActivityError, CommandId, Effect, Event, Json, ParkReason, Progress, Record, RunId};
 use windlass_runner::PLAN_SIGNAL;
@@ -98,7 +98,7 @@ fn blocked_drain(nodes: usize, since: i64) -> WaitReport {
                  legacy/till-worker-0-eda3a1596-x7k2p (1 healthy, 1 required)";
     let node = |number: usize| NodeRollout {
         name: format!("worker-{number}"),
-        phase: if number == 0 { Phase::Draining } else { Phase::Waiting },
+        phase: if number == 0 { NodePhase::Draining } else { NodePhase::Waiting },
         since: (number == 0).then(|| seconds(since)),
         trouble: (number == 0).then(|| drain["node worker-0 ".len()..].to_owned()),
     };

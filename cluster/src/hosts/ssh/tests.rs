@@ -8,8 +8,8 @@ use windlass_engine::FailureKind;
 
 use super::*;
 use crate::external::{ExternalTransport, HostTransport};
-use crate::testing::{Fault, Server, script};
-use crate::transport::Link;
+use crate::testing::{FakeApiServer, Fault, script};
+use crate::transport::ApiTransport;
 
 /// An `ssh` that notes what it is given and runs the remote command here, as the host's shell would.
 fn ssh(folder: &Path, body: &str) -> PathBuf {
@@ -25,11 +25,11 @@ impl HostTransport for NoSsh {
         false
     }
 
-    fn run<'a>(&'a self, _: &'a Link, _: SshCommand<'a>) -> BoxFuture<'a, Result<Ended, Failure>> {
+    fn run<'a>(&'a self, _: &'a ApiTransport, _: SshCommand<'a>) -> BoxFuture<'a, Result<CommandOutput, CallFailure>> {
         unreachable!()
     }
 
-    fn port_is_open<'a>(&self, _: Option<&'a Link>, _: SocketAddr, _: Duration) -> BoxFuture<'a, Option<bool>> {
+    fn port_is_open<'a>(&self, _: Option<&'a ApiTransport>, _: SocketAddr, _: Duration) -> BoxFuture<'a, Option<bool>> {
         unreachable!()
     }
 }
@@ -40,11 +40,11 @@ const RUN: &str = "eval \"$last\"";
 #[tokio::test]
 async fn words_reach_the_host_as_they_are() {
     let folder = tempfile::tempdir().unwrap();
-    let cluster = Server::healthy().cluster_by_ssh(ssh(folder.path(), RUN)).await;
+    let cluster = FakeApiServer::healthy().cluster_by_ssh(ssh(folder.path(), RUN)).await;
     let address = "172.18.0.5".parse().unwrap();
     let root = Ssh::new(&cluster, address, "root").unwrap();
     let words = ["printf", "%s/", "a b", "it's", "$(id)", "*"];
-    let ended = root.command(&words, Purpose::Look).await.unwrap();
+    let ended = root.command(&words, CommandEffect::Read).await.unwrap();
     assert_eq!((String::from_utf8(ended.stdout).unwrap().as_str(), ended.code), ("a b/it's/$(id)/*/", 0));
     let core = SshCommand { address, user: "core", words: &["ls"] };
     assert_eq!(core.arguments().last().map(String::as_str), Some("'sudo' '-n' '--' 'ls'"));
@@ -55,7 +55,7 @@ async fn words_reach_the_host_as_they_are() {
 
 #[tokio::test]
 async fn a_user_that_is_an_option_is_refused() {
-    let cluster = Server::healthy().cluster().await;
+    let cluster = FakeApiServer::healthy().cluster().await;
     for user in ["-oProxyCommand=x y", "-l", "", "a@b"] {
         assert_eq!(Ssh::new(&cluster, "10.0.0.1".parse().unwrap(), user).err().unwrap().code, "bad-user");
     }
@@ -66,17 +66,17 @@ async fn a_user_that_is_an_option_is_refused() {
 async fn an_act_whose_end_was_not_heard_is_unknown() {
     let folder = tempfile::tempdir().unwrap();
     let denied = "echo 'Permission denied (publickey). MARK' >&2; exit 255";
-    let cluster = Server::healthy().cluster_by_ssh(ssh(folder.path(), denied)).await;
+    let cluster = FakeApiServer::healthy().cluster_by_ssh(ssh(folder.path(), denied)).await;
     let broken = Ssh::new(&cluster, "10.0.0.1".parse().unwrap(), "root").unwrap();
-    let error = async |purpose| broken.command(&["mv", "a", "b"], purpose).await.unwrap_err();
-    assert_eq!(error(Purpose::Act).await.kind, FailureKind::Unknown);
-    let look = error(Purpose::Look).await;
+    let error = async |effect| broken.command(&["mv", "a", "b"], effect).await.unwrap_err();
+    assert_eq!(error(CommandEffect::Write).await.kind, FailureKind::Unknown);
+    let look = error(CommandEffect::Read).await;
     assert_eq!(look.kind, FailureKind::Transient);
     assert!(look.message.contains("Permission denied; `ssh root@10.0.0.1` must log in"), "{look}");
     let external = ExternalTransport { hosts: Arc::new(NoSsh), ..ExternalTransport::default() };
-    let cluster = Server::healthy().cluster_with(external).await;
+    let cluster = FakeApiServer::healthy().cluster_with(external).await;
     let absent = Ssh::new(&cluster, "10.0.0.1".parse().unwrap(), "root").unwrap();
-    assert_eq!(absent.command(&["ls"], Purpose::Look).await.unwrap_err().code, "no-ssh");
+    assert_eq!(absent.command(&["ls"], CommandEffect::Read).await.unwrap_err().code, "no-ssh");
 }
 
 /// The addresses of a simulated cluster may be those of real hosts, which nobody may reach from there.
@@ -84,10 +84,10 @@ async fn an_act_whose_end_was_not_heard_is_unknown() {
 /// Seen to fail with: `ssh` run whatever the cluster is.
 #[tokio::test]
 async fn no_real_host_is_reached_from_a_simulated_cluster() {
-    let server = Server::healthy();
+    let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     server.fail_all(Some(Fault::Code(504)));
     let ssh = Ssh::new(&cluster, "127.0.0.1".parse().unwrap(), "root").unwrap();
-    let refused = ssh.command(&["true"], Purpose::Look).await.unwrap_err();
+    let refused = ssh.command(&["true"], CommandEffect::Read).await.unwrap_err();
     assert!(refused.message.contains("the server answered 504"), "{refused}");
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use chrono::DateTime;
 use serde_json::Value;
-use windlass_cluster::lease::{self, Claim, Held, Holder, Taking};
-use windlass_cluster::replica::{ClusterMirror, read_cluster};
+use windlass_cluster::lease::{self, AcquireMode, Claim, Holder, LeaseGuard};
+use windlass_cluster::replica::{ClusterReplica, read_cluster};
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::replica::{ReplicaCopy, ReplicaError, ReplicaTarget as _};
 use windlass_engine::{Clock, Event, Json, NewEvent, Record, RunId, Timestamp, TokioClock};
@@ -22,7 +22,7 @@ pub(crate) const ABOUT: &str = "windlass-00000000000a";
 pub(crate) struct Harness {
     pub(crate) sim: Sim,
     pub(crate) cluster: Arc<Cluster>,
-    _held: Held,
+    _held: LeaseGuard,
 }
 
 impl Harness {
@@ -34,16 +34,16 @@ impl Harness {
         let cluster = Arc::new(Cluster::from_client(client, Settings::simulated(clock)).await.expect("the cluster is there"));
         let holder = Holder { home: "laptop-1.1".to_owned(), journal: JOURNAL.to_owned(), start: "s1".to_owned() };
         let claim = Claim { holder, who: "ana@laptop-1".to_owned(), pid: 4242 };
-        let held = lease::take(&cluster, &claim, &Taking::Free, &[], &|_| ()).await.expect("it is free");
+        let held = lease::take(&cluster, &claim, &AcquireMode::IfFree, &[], &|_| ()).await.expect("it is free");
         Self { sim, cluster, _held: held }
     }
 
-    pub(crate) fn mirror(&self) -> ClusterMirror {
-        ClusterMirror::new(&self.cluster, JOURNAL)
+    pub(crate) fn mirror(&self) -> ClusterReplica {
+        ClusterReplica::new(&self.cluster, JOURNAL)
     }
 
     /// A mirror that was opened.
-    pub(crate) async fn opened(&self) -> ClusterMirror {
+    pub(crate) async fn opened(&self) -> ClusterReplica {
         let mut mirror = self.mirror();
         mirror.open(true).await.expect("it opens");
         mirror

@@ -1,18 +1,18 @@
 use serde_json::json;
 
-use super::super::super::fixtures::{Is, address, answers, pod};
-use super::super::super::look::version_of;
+use super::super::super::fixtures::{MemberFixture, address, answers, pod};
+use super::super::super::observe::version_of;
 use super::super::super::{CentralNode, CentralPod, OvnNamespace};
 use super::*;
 
-const WHOLE: [Is; 3] = [Is::Leading, Is::Following, Is::Following];
+const WHOLE: [MemberFixture; 3] = [MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following];
 
 /// Three members and a fourth node, `node-4`, that is none; both databases in the same state.
-fn scene(states: &[Is]) -> Look {
+fn scene(states: &[MemberFixture]) -> CentralObservation {
     let raft = |database: Database| {
         let mut answers = answers(states);
         for answer in &mut answers {
-            if let super::super::super::raft::Said::Status(status, _) = &mut answer.said {
+            if let super::super::super::raft::PodReport::Status(status, _) = &mut answer.said {
                 database.schema().clone_into(&mut status.database);
             }
         }
@@ -42,10 +42,15 @@ fn scene(states: &[Is]) -> Look {
     };
     let deployment = json!({"spec": {"template": {"spec": {"nodeSelector": {"kube-ovn/role": "master"}}}}});
     let (namespace, deployment) = (OvnNamespace::default(), serde_json::from_value(deployment).unwrap());
-    Look { central, namespace, deployment, nodes: (1..=members + 1).map(|member| node(member, member <= members)).collect() }
+    CentralObservation {
+        central,
+        namespace,
+        deployment,
+        nodes: (1..=members + 1).map(|member| node(member, member <= members)).collect(),
+    }
 }
 
-fn judge(check: &CheckCentral, look: &Look) -> CentralReport {
+fn judge(check: &CheckCentral, look: &CentralObservation) -> CentralReport {
     super::judge(check, look, &DatabaseDirectory::default())
 }
 
@@ -118,12 +123,12 @@ fn a_whole_cluster_may_be_changed() {
 
 #[test]
 fn a_dead_member_may_go_if_the_others_are_whole() {
-    for dead in [Is::Silent, Is::Cut, Is::Seeking, Is::Foreign] {
-        let report = judge(&replace("node-3", "node-4"), &scene(&[Is::Leading, Is::Following, dead]));
+    for dead in [MemberFixture::Silent, MemberFixture::Cut, MemberFixture::Seeking, MemberFixture::Foreign] {
+        let report = judge(&replace("node-3", "node-4"), &scene(&[MemberFixture::Leading, MemberFixture::Following, dead]));
         lines(&report.blockers, &[]);
         assert!(report.leaving.is_some());
     }
-    let report = judge(&remove("node-3"), &scene(&[Is::Leading, Is::Following, Is::Silent]));
+    let report = judge(&remove("node-3"), &scene(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent]));
     let by = "172.18.0.5 (3333) in the northbound database does not answer: pod ovn-central-3: no answer within 10 s; it is \
               removed by its raft address tcp:[172.18.0.5]:6643";
     assert!(report.warnings.iter().any(|line| line == by), "{:?}", report.warnings);
@@ -133,8 +138,8 @@ fn a_dead_member_may_go_if_the_others_are_whole() {
 /// Seen to fail with each of the checks left out, one at a time.
 #[test]
 fn everything_that_forbids_a_change_is_named() {
-    let check = |check: &CheckCentral, look: &Look, parts: &[&str]| lines(&judge(check, look).blockers, parts);
-    let edited = |edit: &dyn Fn(&mut Look)| {
+    let check = |check: &CheckCentral, look: &CentralObservation, parts: &[&str]| lines(&judge(check, look).blockers, parts);
+    let edited = |edit: &dyn Fn(&mut CentralObservation)| {
         let mut look = scene(&WHOLE);
         edit(&mut look);
         look
@@ -149,7 +154,9 @@ fn everything_that_forbids_a_change_is_named() {
     check(&remove("node-9"), &whole, &["node node-9 does not exist:\n  NODE_IPS"]);
     check(&remove("172.18.0.5"), &whole, &["172.18.0.5 is the address of node node-3: use the node's name (--node node-3)"]);
     check(&remove("172.18.0.9"), &whole, &["172.18.0.9 is not a member of the northbound and southbound databases:\n  NODE_IPS"]);
-    let only_one = edited(&|look| look.central.databases[1] = scene(&[Is::Leading, Is::Following]).central.databases.remove(1));
+    let only_one = edited(&|look| {
+        look.central.databases[1] = scene(&[MemberFixture::Leading, MemberFixture::Following]).central.databases.remove(1)
+    });
     check(&remove_3, &only_one, &[sets, "node-3 (172.18.0.5) is not a member of the southbound database"]);
     assert!(judge(&remove_3, &only_one).leaving.is_none());
     let unlabelled = edited(&|look| look.central.nodes[1].labelled = false);
@@ -173,19 +180,25 @@ fn everything_that_forbids_a_change_is_named() {
     check(&remove_3, &nameless, &[]);
     check(&CheckCentral { add_first: true, ..replace("node-3", "node-4") }, &nameless, &["only allowed with a known version"]);
 
-    let short = |state: Is| scene(&[Is::Leading, state, Is::Following]);
-    for state in [Is::Silent, Is::Lagging(5000)] {
+    let short = |state: MemberFixture| scene(&[MemberFixture::Leading, state, MemberFixture::Following]);
+    for state in [MemberFixture::Silent, MemberFixture::Lagging(5000)] {
         let parts = ["not safe to remove 172.18.0.5 (northbound", "not safe to remove 172.18.0.5 (southbound"];
         check(&remove_3, &short(state), &parts);
         check(&replace("node-3", "node-4"), &short(state), &parts);
     }
     let only = ["it is the only member", "it is the only member"];
-    check(&remove("node-1"), &scene(&[Is::Leading]), &only);
+    check(&remove("node-1"), &scene(&[MemberFixture::Leading]), &only);
     let restart = ["not safe to restart the members one after the other (northbound", "one after the other (southbound"];
-    check(&add_4, &short(Is::Silent), &restart);
-    check(&CheckCentral { add_first: true, ..replace("node-2", "node-4") }, &short(Is::Silent), &restart);
+    check(&add_4, &short(MemberFixture::Silent), &restart);
+    check(&CheckCentral { add_first: true, ..replace("node-2", "node-4") }, &short(MemberFixture::Silent), &restart);
     // Of five, the guard lets one go; but with another one dead, those that stay could not be restarted.
-    let five = [Is::Leading, Is::Following, Is::Following, Is::Following, Is::Silent];
+    let five = [
+        MemberFixture::Leading,
+        MemberFixture::Following,
+        MemberFixture::Following,
+        MemberFixture::Following,
+        MemberFixture::Silent,
+    ];
     check(&remove("node-4"), &scene(&five), &["not safe to remove 172.18.0.6", "not safe to remove 172.18.0.6"]);
 }
 
@@ -224,7 +237,7 @@ fn a_joiner_must_be_fit_and_unknown() {
 /// What can't be written meanwhile is said before it happens.
 #[test]
 fn outages_are_told_before() {
-    let two = [Is::Leading, Is::Following];
+    let two = [MemberFixture::Leading, MemberFixture::Following];
     let report = judge(&add("node-3"), &scene(&two));
     lines(&report.blockers, &[]);
     let outage = |database: &str| {
@@ -243,7 +256,7 @@ fn outages_are_told_before() {
 /// A member whose node is gone is named by its address; what the other sets say of it is no difference.
 #[test]
 fn a_member_without_a_node_goes_by_its_address() {
-    let mut look = scene(&[Is::Leading, Is::Following, Is::Silent]);
+    let mut look = scene(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent]);
     look.nodes.retain(|node| node.name() != "node-3");
     look.central.nodes.retain(|node| node.name.as_str() != "node-3");
     let help = "172.18.0.5 has no node any more: `windlass start ovn-central-remove --node 172.18.0.5` removes such a member";

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use http::Method;
 use serde_json::{Value, json};
-use windlass_cluster::testing::{Fault, NODES, Server, attempt};
+use windlass_cluster::testing::{FakeApiServer, Fault, NODES, attempt};
 use windlass_engine::FailureKind;
 
 use super::super::tests::{SETS, client, ips, put, workload};
@@ -23,23 +23,23 @@ fn pod(node: &str, uid: &str, told: &str, ready: bool) -> Pod {
 }
 
 /// Three nodes with a pod each that knows of 1 and 2, and a template that tells 1, 2 and 3.
-fn server(strategy: &str) -> Server {
-    let server = Server::healthy();
+fn server(strategy: &str) -> FakeApiServer {
+    let server = FakeApiServer::healthy();
     for name in ["master-2", "worker-1"] {
         server.edit(NODES, name, |node| node["metadata"]["labels"] = json!({"left-out": ""}));
     }
     let mut set = workload("ovs-ovn", "1,2,3");
     set["spec"]["updateStrategy"] = json!({"type": strategy});
     set["status"] = json!({"observedGeneration": 1, "desiredNumberScheduled": 3, "numberReady": 3, "numberAvailable": 3});
-    put(&server, Workload::DaemonSet, set);
+    put(&server, ClientKind::DaemonSet, set);
     for node in ["master-0", "master-1", "worker-0"] {
         server.put(&pod(node, &format!("{node}-old"), "1,2", true));
     }
     server
 }
 
-fn set() -> Client {
-    client(Workload::DaemonSet, "ovs-ovn", "1,2")
+fn set() -> OvnClient {
+    client(ClientKind::DaemonSet, "ovs-ovn", "1,2")
 }
 
 fn restart(node: &str) -> RestartOvsPod {
@@ -47,14 +47,14 @@ fn restart(node: &str) -> RestartOvsPod {
     RestartOvsPod { client: set(), pod: OvsPod { name, uid, node: node.into() } }
 }
 
-fn down(server: &Server, node: &str) {
+fn down(server: &FakeApiServer, node: &str) {
     server.edit(NODES, node, |node| {
         let conditions = node["status"]["conditions"].as_array_mut().unwrap();
         conditions.iter_mut().filter(|one| one["type"] == "Ready").for_each(|one| one["status"] = json!("Unknown"));
     });
 }
 
-async fn stale(server: &Server) -> Vec<String> {
+async fn stale(server: &FakeApiServer) -> Vec<String> {
     let cluster = server.cluster().await;
     let list = ListStalePods { client: set(), addresses: ips("1,2,3") };
     list.run(attempt(&cluster).0).await.unwrap().into_iter().map(|pod| pod.uid).collect()
@@ -78,7 +78,7 @@ async fn pods_with_other_addresses_are_listed_by_node() {
 }
 
 /// Starts the pod anew on its node as the controller does, when the old one is gone.
-async fn start_again(server: &Server, node: &str) {
+async fn start_again(server: &FakeApiServer, node: &str) {
     let old = format!("{PODS}/ovs-{node}-old");
     for _ in 0..10_000 {
         if server.writes().contains(&format!("DELETE {old}")) {
@@ -118,7 +118,7 @@ async fn a_pod_is_restarted_once_whatever_reply_is_lost() {
 /// Seen to fail with: others that are not ready not looked at; others on a dead node waited for.
 #[tokio::test(start_paused = true)]
 async fn a_pod_is_left_alone_while_another_is_missing_or_not_ready() {
-    let waits = async |meddle: &dyn Fn(&Server), expect: &str| {
+    let waits = async |meddle: &dyn Fn(&FakeApiServer), expect: &str| {
         let server = server("OnDelete");
         meddle(&server);
         let cluster = server.cluster().await;
@@ -134,12 +134,12 @@ async fn a_pod_is_left_alone_while_another_is_missing_or_not_ready() {
         &format!("{alone} pod ovs-master-1-old on master-1 is not ready: Running"),
     )
     .await;
-    let ending = |server: &Server| {
+    let ending = |server: &FakeApiServer| {
         let ends = |pod: &mut Value| pod["metadata"]["deletionTimestamp"] = json!("2026-03-01T12:00:00Z");
         server.edit(PODS, "ovs-master-0-old", ends);
     };
     waits(&ending, &format!("{alone} pod ovs-master-0-old is terminating")).await;
-    let missing = |server: &Server| server.edit(SETS, "ovs-ovn", |set| set["status"]["desiredNumberScheduled"] = json!(4));
+    let missing = |server: &FakeApiServer| server.edit(SETS, "ovs-ovn", |set| set["status"]["desiredNumberScheduled"] = json!(4));
     waits(&missing, &format!("{alone} 3 of 4 nodes have a pod")).await;
     waits(&|server| down(server, "worker-0"), "node worker-0 is not ready: pod ovs-worker-0-old would not come back").await;
 
@@ -191,7 +191,7 @@ async fn a_client_is_rolled_out_when_every_pod_within_reach_has_the_addresses() 
     server.edit(SETS, "ovs-ovn", |set| set["metadata"]["generation"] = json!(2));
     let error = stuck(&cluster, wait()).await;
     assert!(error.starts_with("ovs-ovn: its change is not observed yet"), "{error}");
-    put(&server, Workload::DaemonSet, workload("ovs-ovn", "1,2"));
+    put(&server, ClientKind::DaemonSet, workload("ovs-ovn", "1,2"));
     let error = wait().run(attempt(&cluster).0).await.unwrap_err();
     assert_eq!(error.code, "changed-by-other");
 }

@@ -1,6 +1,6 @@
 use windlass_cluster::NodeName;
 use windlass_cluster::hosts::HostAccess;
-use windlass_cluster::testing::{Server, script};
+use windlass_cluster::testing::{FakeApiServer, script};
 use windlass_engine::FailureKind;
 
 use super::*;
@@ -12,11 +12,11 @@ const RUN: &str = "case $last in *hostname*) echo '172.18.0.5 fd00::5';; *) exit
 async fn opened(body: &str, address: &str, user: &str) -> Result<(), ActivityError> {
     let folder = tempfile::tempdir().unwrap();
     let program = script(folder.path(), "ssh", &format!("for last; do :; done\n{body}"));
-    let cluster = Server::healthy().cluster_by_ssh(program).await;
+    let cluster = FakeApiServer::healthy().cluster_by_ssh(program).await;
     let (node, address) = (NodeName::new("node-b"), address.parse().unwrap());
     check(
         &Ssh::new(&cluster, address, user)?,
-        Place { node: &node, address, namespace: &OvnNamespace::default(), directory: &DatabaseDirectory::default() },
+        DiskLocation { node: &node, address, namespace: &OvnNamespace::default(), directory: &DatabaseDirectory::default() },
     )
     .await
 }
@@ -42,7 +42,7 @@ async fn a_host_that_is_not_the_one_that_is_meant_is_refused() {
 fn a_plan_shows_what_is_done_over_ssh() {
     let access = HostAccess::Ssh { user: "root".to_owned() };
     let (namespace, directory) = (&OvnNamespace::default(), &DatabaseDirectory::default());
-    let place = Place { node: &"a".into(), address: "10.0.0.1".parse().unwrap(), namespace, directory };
+    let place = DiskLocation { node: &"a".into(), address: "10.0.0.1".parse().unwrap(), namespace, directory };
     let lines = place.requests(&access, &["mv", "-T", "-n", "x", "y"]);
     assert_eq!(lines, ["ssh root@10.0.0.1 mv -T -n x y"]);
 }

@@ -17,7 +17,7 @@ fn digest_of(version: &str) -> String {
     format!("sha256:{sum:064x}")
 }
 
-fn market() -> Market {
+fn market() -> AvailableUpdates {
     let offers = vec![
         offer("4.16.25", &[]),
         offer("4.17.9", &[("Old", Status::True)]),
@@ -26,20 +26,20 @@ fn market() -> Market {
         offer("4.16.23", &[]),
     ];
     let unreachable = vec![release("4.16.20"), release("4.17.5"), release("4.18.1")];
-    Market { offers, source: "the list".to_owned(), unreachable, ..Market::default() }
+    AvailableUpdates { offers, source: "the list".to_owned(), unreachable, ..AvailableUpdates::default() }
 }
 
-fn unread() -> Market {
-    Market {
+fn unread() -> AvailableUpdates {
+    AvailableUpdates {
         unread: Some("no route".to_owned()),
         refusal: "no route; wait".to_owned(),
         source: "no list of updates".to_owned(),
-        ..Market::default()
+        ..AvailableUpdates::default()
     }
 }
 
 /// The choice from 4.16.20 as one line: the version, then the notes; or the error's code and message.
-fn check(wanted: &str, market: &Market, accepted: &[&str], expect: Result<&str, &str>) {
+fn check(wanted: &str, market: &AvailableUpdates, accepted: &[&str], expect: Result<&str, &str>) {
     let accepted: Vec<String> = accepted.iter().map(|&name| name.to_owned()).collect();
     let outcome = choose(&release("4.16.20"), &wanted.parse().unwrap(), market, &accepted);
     let shown = outcome.map(|choice| [vec![choice.release.title()], choice.notes].concat().join(" | "));
@@ -62,11 +62,11 @@ fn the_newest_without_open_risks_is_chosen_and_what_was_passed_over_is_said() {
     );
     let accepted = "accepted by name: SlowBoot (concerns this cluster): SlowBoot happens. https://kb.example.com/1";
     check("newest", &market(), &["SlowBoot"], Ok(&format!("4.17.12 | {MINOR} | {accepted}")));
-    let patches = Market { offers: vec![offer("4.16.25", &[]), offer("4.16.23", &[])], ..market() };
+    let patches = AvailableUpdates { offers: vec![offer("4.16.25", &[]), offer("4.16.23", &[])], ..market() };
     check("newest", &patches, &[], Ok("4.16.25"));
     let nothing = "no-update: no update is offered from 4.16.20 by the list; wait until there is one, or choose another channel";
-    check("newest", &Market { offers: Vec::new(), ..market() }, &[], Err(nothing));
-    let far = Market { offers: vec![offer("4.18.1", &[]), offer("4.16.3", &[])], ..market() };
+    check("newest", &AvailableUpdates { offers: Vec::new(), ..market() }, &[], Err(nothing));
+    let far = AvailableUpdates { offers: vec![offer("4.18.1", &[]), offer("4.16.3", &[])], ..market() };
     check("newest", &far, &[], Err(nothing));
     check(
         "newest",
@@ -153,7 +153,7 @@ fn a_digest_is_found_under_any_repository_or_taken_without_a_version() {
         offer.release.image = format!("registry.example.com/release@{}", digest_of(version));
         offer
     };
-    let market = Market {
+    let market = AvailableUpdates {
         offers: vec![digested("4.17.9", &[]), digested("4.17.12", &[("SlowBoot", Status::False)])],
         unreachable: vec![digested("4.18.1", &[]).release, digested("4.17.5", &[]).release],
         ..market()
@@ -162,8 +162,9 @@ fn a_digest_is_found_under_any_repository_or_taken_without_a_version() {
     check(&mirrored("4.17.9"), &market, &[], Ok(&format!("4.17.9 | {MINOR}")));
     let chosen = choose(&release("4.16.20"), &Wanted::Digest(mirrored("4.17.9")), &market, &[]).unwrap();
     assert_eq!(chosen.release.image, mirrored("4.17.9"));
-    let code =
-        |wanted: &str, market: &Market| choose(&release("4.16.20"), &wanted.parse().unwrap(), market, &[]).unwrap_err().code;
+    let code = |wanted: &str, market: &AvailableUpdates| {
+        choose(&release("4.16.20"), &wanted.parse().unwrap(), market, &[]).unwrap_err().code
+    };
     assert_eq!(code(&mirrored("4.17.12"), &market), "risk-not-accepted");
     assert_eq!(code(&mirrored("4.18.1"), &market), "giant-hop");
     assert_eq!(code(&mirrored("4.17.5"), &market), "not-offered");

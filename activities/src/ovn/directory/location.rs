@@ -12,14 +12,14 @@ use crate::ovn::OvnNamespace;
 
 /// A node whose disk is needed.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place<'a> {
+pub(super) struct DiskLocation<'a> {
     pub(super) node: &'a NodeName,
     pub(super) address: IpAddr,
     pub(super) namespace: &'a OvnNamespace,
     pub(super) directory: &'a DatabaseDirectory,
 }
 
-impl Place<'_> {
+impl DiskLocation<'_> {
     /// Whether the cluster knows the node by this address.
     pub(super) async fn check(self, cluster: &Cluster, access: &HostAccess) -> Result<(), ActivityError> {
         let node: Option<Node> = cluster.get(None, self.node.as_str()).await?;
@@ -42,7 +42,7 @@ impl Place<'_> {
 
     /// The requests of a plan, with the command that changes something, if there is one.
     pub(super) fn requests(self, access: &HostAccess, act: &[&str]) -> Vec<String> {
-        let Place { node, address, namespace, directory } = self;
+        let DiskLocation { node, address, namespace, directory } = self;
         let act = (!act.is_empty()).then(|| act.join(" "));
         match access {
             HostAccess::Daemon => Vec::new(),

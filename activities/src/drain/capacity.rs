@@ -11,12 +11,12 @@ const RESOURCES: [&str; 3] = ["cpu", "memory", "pods"];
 type Amounts = [i128; RESOURCES.len()];
 
 /// The nodes of a cluster with what is free on each, and what ties pods to some of them.
-pub(crate) struct Places<'a> {
-    nodes: Vec<Place<'a>>,
+pub(crate) struct ClusterCapacity<'a> {
+    nodes: Vec<NodeCapacity<'a>>,
     ties: BTreeMap<(&'a str, &'a str), &'a NodeSelector>,
 }
 
-struct Place<'a> {
+struct NodeCapacity<'a> {
     node: &'a Node,
     open: bool,
     free: Amounts,
@@ -24,7 +24,7 @@ struct Place<'a> {
 
 /// Why a pod finds no place.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Lack {
+pub(crate) enum SchedulingFailure {
     /// Its volume is on this node.
     Volume,
     /// It asks for this node, or for what only this node has.
@@ -33,7 +33,7 @@ pub(crate) enum Lack {
     Room,
 }
 
-impl<'a> Places<'a> {
+impl<'a> ClusterCapacity<'a> {
     /// Reckons what is free; a node that does not say what it has counts as endless.
     pub(crate) fn new(nodes: &'a [Node], pods: &'a [Pod], volumes: &'a [PersistentVolume]) -> Self {
         let mut used: BTreeMap<&str, Amounts> = BTreeMap::new();
@@ -45,14 +45,14 @@ impl<'a> Places<'a> {
             let taken = used.get(node.name()).copied().unwrap_or_default();
             let mut free = allocatable(node);
             free.iter_mut().zip(taken).for_each(|(free, taken)| *free = free.saturating_sub(taken));
-            Place { node, open: is_open(node), free }
+            NodeCapacity { node, open: is_open(node), free }
         };
         let ties = volumes.iter().filter_map(|volume| Some((volume.claim()?, volume.tie()?))).collect();
         Self { nodes: nodes.iter().map(place).collect(), ties }
     }
 
     /// Which of these pods find no place while some nodes are gone, and why: the largest are placed first, each where it first fits.
-    pub(crate) fn lacking<'p>(&self, gone: &BTreeSet<&str>, pods: &[&'p Pod]) -> Vec<(&'p Pod, Lack)> {
+    pub(crate) fn lacking<'p>(&self, gone: &BTreeSet<&str>, pods: &[&'p Pod]) -> Vec<(&'p Pod, SchedulingFailure)> {
         let mut free: Vec<Amounts> = self.nodes.iter().map(|place| place.free).collect();
         let mut by_size: Vec<&Pod> = pods.to_vec();
         by_size.sort_by_key(|pod| (std::cmp::Reverse(needs(pod)), pod.namespace_name(), pod.name()));
@@ -75,13 +75,15 @@ impl<'a> Places<'a> {
     }
 
     /// Distinguishes what a pod is tied to from a mere lack of room.
-    fn why(&self, pod: &Pod, tie: Option<&NodeSelector>) -> Lack {
+    fn why(&self, pod: &Pod, tie: Option<&NodeSelector>) -> SchedulingFailure {
         let elsewhere =
             || self.nodes.iter().map(|place| place.node).filter(|node| Some(node.name()) != pod.spec.node_name.as_deref());
         match tie {
-            Some(tie) if !elsewhere().any(|node| tie.selects(node.name(), node.metadata.labels.as_ref())) => Lack::Volume,
-            Some(_) | None if !elsewhere().any(|node| may_run(pod, node)) => Lack::Node,
-            Some(_) | None => Lack::Room,
+            Some(tie) if !elsewhere().any(|node| tie.selects(node.name(), node.metadata.labels.as_ref())) => {
+                SchedulingFailure::Volume
+            }
+            Some(_) | None if !elsewhere().any(|node| may_run(pod, node)) => SchedulingFailure::Node,
+            Some(_) | None => SchedulingFailure::Room,
         }
     }
 

@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use super::super::guard::MOST_BEHIND;
-use super::super::status::{Phase, Role};
-use super::{Raft, Server, Standing, TroubleKind, View, Views, address_of};
+use super::super::guard::MAX_BEHIND;
+use super::super::status::{ChangePhase, Role};
+use super::{Raft, RaftMember, RaftMemberState, RaftProblemKind, RaftView, RaftViews, address_of};
 
 /// What a storage that is well says.
 const STORED: &str = "status: ok";
 
-impl<'a> Views<'a> {
+impl<'a> RaftViews<'a> {
     /// Adds every trouble to a raft whose servers are known.
-    pub(super) fn tell(&self, leader: Option<View<'a>>, raft: &mut Raft) {
+    pub(super) fn tell(&self, leader: Option<RaftView<'a>>, raft: &mut Raft) {
         self.clusters(raft);
         self.leaders(leader, raft);
         changes(&self.own, raft);
@@ -34,16 +34,16 @@ impl<'a> Views<'a> {
                 0 => format!("no server of the {database} database reports a cluster ID"),
                 _ => format!("the servers of the {database} database report different cluster IDs, none of them in the majority"),
             };
-            raft.trouble(TroubleKind::Foreign, [], text);
+            raft.trouble(RaftProblemKind::Foreign, [], text);
         }
         for view in &self.foreign {
             let id = view.status.cluster.map(|id| id.to_string()).unwrap_or_default();
             let text = format!("pod {} at {} belongs to another cluster, {id}: it created its own", view.pod, view.address);
-            raft.trouble(TroubleKind::Foreign, [view.address], text);
+            raft.trouble(RaftProblemKind::Foreign, [view.address], text);
         }
     }
 
-    fn leaders(&self, leader: Option<View<'a>>, raft: &mut Raft) {
+    fn leaders(&self, leader: Option<RaftView<'a>>, raft: &mut Raft) {
         let mut claims = false;
         for view in self.claimants().filter(|view| leader.is_none_or(|leader| leader.status.server != view.status.server)) {
             claims = true;
@@ -73,13 +73,13 @@ impl<'a> Views<'a> {
 
     /// Servers that are no members, and pods that run and tell nothing.
     fn strangers(&self, raft: &mut Raft) {
-        let strangers: Vec<(IpAddr, String, TroubleKind)> = raft
+        let strangers: Vec<(IpAddr, String, RaftProblemKind)> = raft
             .servers
             .iter()
             .filter(|server| !server.votes && !self.foreign.iter().any(|view| Some(view.status.server) == server.id))
             .map(|server| {
-                let moves = matches!(server.standing, Standing::Joining | Standing::Leaving);
-                let kind = if moves { TroubleKind::Changing } else { TroubleKind::Amiss };
+                let moves = matches!(server.standing, RaftMemberState::Joining | RaftMemberState::Leaving);
+                let kind = if moves { RaftProblemKind::Changing } else { RaftProblemKind::Amiss };
                 (server.address, format!("{} is not a member and {}", server.label(), server.standing), kind)
             })
             .collect();
@@ -95,20 +95,20 @@ impl<'a> Views<'a> {
     }
 
     /// Every member names the same members.
-    fn lists(&self, leader: Option<View<'a>>, raft: &mut Raft) {
+    fn lists(&self, leader: Option<RaftView<'a>>, raft: &mut Raft) {
         let bound = || self.own.iter().filter(|view| view.is_bound());
         let Some(by) = leader.as_ref().or_else(|| bound().next()) else { return };
         for view in bound().filter(|view| list(view) != list(by)) {
             let names =
                 |list: BTreeSet<(&str, &str)>| list.iter().map(|(id, at)| format!("{id} at {at}")).collect::<Vec<_>>().join(", ");
             let text = format!("{} lists {}; {} lists {}", by.address, names(list(by)), view.address, names(list(view)));
-            raft.trouble(TroubleKind::Disagree, leader.map(|_| view.address), text);
+            raft.trouble(RaftProblemKind::Disagree, leader.map(|_| view.address), text);
         }
     }
 
     /// Every two members that are alive are connected with each other.
     fn links(&self, raft: &mut Raft) {
-        let live: Vec<Server> = raft.voters().filter(|server| server.is_live()).cloned().collect();
+        let live: Vec<RaftMember> = raft.voters().filter(|server| server.is_live()).cloned().collect();
         for from in &live {
             let Some(view) = self.own.iter().find(|view| Some(view.status.server) == from.id) else { continue };
             for to in live.iter().filter(|to| to.raft_address != from.raft_address) {
@@ -138,7 +138,7 @@ impl<'a> Views<'a> {
             }
             // Followers learn of what is decided a heartbeat late; more than that is not late but stuck.
             let stuck = view.status.not_committed.max(view.status.not_applied);
-            if view.status.role != Role::Leader && stuck > MOST_BEHIND {
+            if view.status.role != Role::Leader && stuck > MAX_BEHIND {
                 raft.amiss([view.address], format!("{} has {stuck} entries that are not in its database yet", view.address));
             }
         }
@@ -150,53 +150,56 @@ fn is_prefix(a: &str, b: &str) -> bool {
     a.starts_with(b) || b.starts_with(a)
 }
 
-fn list<'a>(view: &View<'a>) -> BTreeSet<(&'a str, &'a str)> {
+fn list<'a>(view: &RaftView<'a>) -> BTreeSet<(&'a str, &'a str)> {
     view.status.servers.iter().map(|server| (server.id.as_str(), server.address.as_str())).collect()
 }
 
-fn changes(own: &[View<'_>], raft: &mut Raft) {
-    let said = |phase: Phase| match phase {
-        Phase::CatchUp => "is receiving the log",
-        Phase::CaughtUp => "has the log and is waiting to join",
-        Phase::Committing => "is joining",
-        Phase::Removing => "is being removed",
+fn changes(own: &[RaftView<'_>], raft: &mut Raft) {
+    let said = |phase: ChangePhase| match phase {
+        ChangePhase::CatchUp => "is receiving the log",
+        ChangePhase::CaughtUp => "has the log and is waiting to join",
+        ChangePhase::Committing => "is joining",
+        ChangePhase::Removing => "is being removed",
     };
     for view in own {
         let listed = view.status.servers.iter().filter_map(|server| Some((&server.id, &server.address, server.phase?)));
         for (id, address, phase) in view.status.changes.iter().map(|c| (&c.server, &c.address, c.phase)).chain(listed) {
             let text = format!("{id} at {address} {} (says {})", said(phase), view.address);
-            raft.trouble(TroubleKind::Changing, address_of(address), text);
+            raft.trouble(RaftProblemKind::Changing, address_of(address), text);
         }
         if let Some(next) = view.status.election_timer_next {
             let text = format!("the election timer is being changed to {} ms (says {})", next.as_millis(), view.address);
-            raft.trouble(TroubleKind::Changing, [], text);
+            raft.trouble(RaftProblemKind::Changing, [], text);
         }
     }
 }
 
 fn voters(raft: &mut Raft) {
-    let voters: Vec<Server> = raft.voters().cloned().collect();
+    let voters: Vec<RaftMember> = raft.voters().cloned().collect();
     for server in &voters {
         match server.standing {
-            Standing::Leader | Standing::Follower => {}
-            Standing::Leaving | Standing::Joining => {
-                raft.trouble(TroubleKind::Changing, [server.address], format!("{} {}", server.label(), server.standing));
+            RaftMemberState::Leader | RaftMemberState::Follower => {}
+            RaftMemberState::Leaving | RaftMemberState::Joining => {
+                raft.trouble(RaftProblemKind::Changing, [server.address], format!("{} {}", server.label(), server.standing));
             }
-            Standing::Candidate | Standing::Left | Standing::Down { .. } | Standing::Silent { .. } => {
+            RaftMemberState::Candidate
+            | RaftMemberState::Left
+            | RaftMemberState::Down { .. }
+            | RaftMemberState::Silent { .. } => {
                 raft.amiss([server.address], format!("{} {}", server.label(), server.standing));
             }
         }
-        if let Some(behind) = server.behind.filter(|behind| *behind > MOST_BEHIND) {
+        if let Some(behind) = server.behind.filter(|behind| *behind > MAX_BEHIND) {
             raft.amiss([server.address], format!("{} is {behind} entries behind the leader", server.label()));
         }
     }
 }
 
-fn work(leader: &View<'_>, raft: &mut Raft) {
+fn work(leader: &RaftView<'_>, raft: &mut Raft) {
     let (committed, applied) = (leader.status.not_committed, leader.status.not_applied);
     if committed > 0 || applied > 0 {
         let text =
             format!("the leader has {committed} entries that a majority does not have yet, and {applied} that are not applied");
-        raft.trouble(TroubleKind::Busy, [], text);
+        raft.trouble(RaftProblemKind::Busy, [], text);
     }
 }

@@ -1,6 +1,6 @@
 //! One picture of a cluster whose network somebody migrates: both network objects, pools, nodes, daemons, and since when each host runs.
 
-use windlass_cluster::exec::Purpose;
+use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::views::{
     ClusterNetwork, ClusterOperator, Conditions as _, DaemonSet, MachineConfig, MachineConfigPool, Namespace, NetworkOperator,
     Node, Status, View as _, timestamp,
@@ -17,7 +17,7 @@ use crate::update::pool::PoolState;
 
 /// What the cluster shows, all of it between two looks at which both network objects were the same.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Picture {
+pub(super) struct MigrationSnapshot {
     pub(super) from: NetworkPlugin,
     pub(super) to: NetworkPlugin,
     /// `spec.networkType`.
@@ -29,7 +29,7 @@ pub(super) struct Picture {
     /// `spec.migration.networkType` of the operator's object.
     pub(super) asked: String,
     /// Another kind of change that is under way.
-    pub(super) otherwise: Option<Otherwise>,
+    pub(super) otherwise: Option<OtherNetworkChange>,
     /// What the network operator refuses, in its words.
     pub(super) refused: Option<String>,
     /// Whether the old plugin's settings are there.
@@ -43,21 +43,21 @@ pub(super) struct Picture {
     /// The pools with nodes, by name, each with whether its target prepares them.
     pub(super) pools: Vec<(PoolState, bool)>,
     /// The nodes by name.
-    pub(super) nodes: Vec<Seen>,
+    pub(super) nodes: Vec<MigratingNode>,
     /// The operators that are not well.
     pub(super) unwell: Vec<String>,
 }
 
 /// A change of the network that is not an offline migration.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Otherwise {
+pub(super) enum OtherNetworkChange {
     Live,
     Mtu,
 }
 
 /// A node.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Seen {
+pub(super) struct MigratingNode {
     pub(super) boot: Boot,
     pub(super) control_plane: bool,
     /// Why it is not prepared for the new plugin, if it is not.
@@ -68,7 +68,7 @@ pub(super) struct Seen {
     pub(super) booted: Result<Timestamp, String>,
 }
 
-impl Picture {
+impl MigrationSnapshot {
     /// Whether nothing of the old plugin nor of the migration is left.
     pub(super) fn is_clean(&self) -> bool {
         let gone = !self.old_settings && self.old_namespace.is_none() && !self.old_daemons;
@@ -81,7 +81,7 @@ pub(super) async fn take(
     cx: &ActivityContext<Cluster>,
     from: NetworkPlugin,
     to: NetworkPlugin,
-) -> Result<Picture, ActivityError> {
+) -> Result<MigrationSnapshot, ActivityError> {
     let cluster = cx.world();
     let (network, operator) = objects(cluster).await?;
     let (pools, configs) = pools(cluster, to).await?;
@@ -92,7 +92,7 @@ pub(super) async fn take(
     let old_daemons: Option<DaemonSet> = cluster.get(Some(from.namespace()), from.daemons()).await?;
     let new_daemons: Option<DaemonSet> = cluster.get(Some(to.namespace()), to.daemons()).await?;
     let (migration, default) = (&operator.spec.migration, &operator.spec.default_network);
-    let mut picture = Picture {
+    let mut picture = MigrationSnapshot {
         from,
         to,
         wished: network.spec.network_type.clone(),
@@ -100,9 +100,9 @@ pub(super) async fn take(
         accepted: network.status.migration.network_type.clone(),
         asked: migration.network_type.clone(),
         otherwise: if migration.mode == "Live" || is_annotated(&network) && migration.network_type.is_empty() {
-            Some(Otherwise::Live)
+            Some(OtherNetworkChange::Live)
         } else {
-            (migration.mtu.is_some() || network.status.migration.mtu.is_some()).then_some(Otherwise::Mtu)
+            (migration.mtu.is_some() || network.status.migration.mtu.is_some()).then_some(OtherNetworkChange::Mtu)
         },
         refused: operators.iter().find(|one| one.name() == "network").and_then(refusal).map(|found| found.message.clone()),
         old_settings: match from {
@@ -154,7 +154,7 @@ async fn seen(
     (to, known): (NetworkPlugin, &Configs),
     mut nodes: Vec<Node>,
     ask: bool,
-) -> Result<Vec<Seen>, ActivityError> {
+) -> Result<Vec<MigratingNode>, ActivityError> {
     nodes.sort_by(|a, b| a.name().cmp(b.name()));
     let configs = CheckPrepared { to }.configs(cx.world(), &nodes, known).await?;
     let mut all = Vec::new();
@@ -166,7 +166,7 @@ async fn seen(
         } else {
             Err("not asked".to_owned())
         };
-        all.push(Seen {
+        all.push(MigratingNode {
             boot,
             control_plane: node.is_control_plane(),
             unprepared: trouble(node, to, &configs),
@@ -183,13 +183,13 @@ async fn booted(cluster: &Cluster, node: &Node, name: &NodeName) -> Result<Resul
         return Ok(Err("it is not ready".to_owned()));
     }
     let words = ["cat", "/proc/stat", "/proc/sys/kernel/random/boot_id"];
-    let told = match Daemon::on(cluster, name).await {
-        Ok(daemon) => daemon.command(&words, Purpose::Look).await,
+    let output = match Daemon::on(cluster, name).await {
+        Ok(daemon) => daemon.command(&words, CommandEffect::Read).await,
         Err(error) => Err(error),
     };
-    match told {
+    match output {
         Ok(ended) if ended.code == 0 => Ok(read_boot(&String::from_utf8_lossy(&ended.stdout), &node.status.node_info.boot_id)),
-        Ok(ended) => Ok(Err(format!("its daemon says: {}", ended.in_words()))),
+        Ok(ended) => Ok(Err(format!("its daemon says: {}", ended.describe()))),
         Err(error) if ["forbidden", "unauthorized"].contains(&error.code.as_str()) => Err(error),
         Err(error) => Ok(Err(error.message)),
     }

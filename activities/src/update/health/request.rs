@@ -7,24 +7,24 @@ use windlass_cluster::http_get::{HttpGet, HttpResponse};
 use windlass_engine::secrets::scrub;
 
 /// Something that is well answers within seconds.
-const ASK_LIMIT: Duration = Duration::from_secs(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// With what one asks.
 #[derive(Clone, Copy)]
-pub(super) struct Access<'a> {
+pub(super) struct ProbeCredentials<'a> {
     pub(super) token_file: Option<&'a str>,
     pub(super) ca_file: Option<&'a str>,
 }
 
 /// Asks an address; the error says why no answer came.
-pub(super) async fn ask(cluster: &Cluster, url: &str, access: Access<'_>) -> Result<HttpResponse, String> {
+pub(super) async fn ask(cluster: &Cluster, url: &str, access: ProbeCredentials<'_>) -> Result<HttpResponse, String> {
     let address: http::Uri = url.parse().map_err(|error| format!("the address is not valid: {error}"))?;
     let base = format!("{}://{}", address.scheme_str().unwrap_or("https"), address.authority().map_or("", |host| host.as_str()));
     let get = HttpGet {
         server: base.parse().map_err(|error| format!("{base:?} is not an address: {error}"))?,
         path: address.path_and_query().map_or("/", http::uri::PathAndQuery::as_str),
         accept: "*/*",
-        limit: ASK_LIMIT,
+        limit: REQUEST_TIMEOUT,
         ca_file: access.ca_file,
         token_file: access.token_file,
         ..HttpGet::default()

@@ -3,61 +3,61 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::super::status::{self, Membership, Role, Who};
-use super::{Standing, View, Views};
+use super::super::status::{self, Membership, Role, ServerRef};
+use super::{RaftMemberState, RaftView, RaftViews};
 
-impl<'a> Views<'a> {
+impl<'a> RaftViews<'a> {
     pub(super) fn standing(
         &self,
-        leader: Option<View<'a>>,
-        listed: &status::Server,
+        leader: Option<RaftView<'a>>,
+        listed: &status::RaftPeer,
         address: IpAddr,
-        view: Option<&View<'a>>,
-    ) -> Standing {
+        view: Option<&RaftView<'a>>,
+    ) -> RaftMemberState {
         let Some(view) = view else { return self.absence(listed, address) };
         match &view.status.membership {
             Membership::Member => member(leader, listed, view),
-            Membership::Joining { .. } => Standing::Joining,
-            Membership::Leaving => Standing::Leaving,
-            Membership::Left => Standing::Left,
+            Membership::Joining { .. } => RaftMemberState::Joining,
+            Membership::Leaving => RaftMemberState::Leaving,
+            Membership::Left => RaftMemberState::Left,
             Membership::Failed => down("reports that it has failed"),
             Membership::Disconnected => down("reports that it has lost its connection to the cluster"),
         }
     }
 
     /// Of a server that is no member by the leader's list.
-    pub(super) fn standing_without_vote(&self, view: &View<'_>) -> Standing {
+    pub(super) fn standing_without_vote(&self, view: &RaftView<'_>) -> RaftMemberState {
         match (&view.status.membership, view.status.cluster) {
             (_, Some(id)) if Some(id) != self.cluster => down(&format!("belongs to another cluster, {id}")),
-            (Membership::Joining { .. }, _) => Standing::Joining,
-            (Membership::Left, _) => Standing::Left,
-            (Membership::Leaving, _) => Standing::Leaving,
+            (Membership::Joining { .. }, _) => RaftMemberState::Joining,
+            (Membership::Left, _) => RaftMemberState::Left,
+            (Membership::Leaving, _) => RaftMemberState::Leaving,
             (Membership::Failed, _) => down("reports that it has failed"),
             (Membership::Member | Membership::Disconnected, _) => down("considers itself a member but is not listed"),
         }
     }
 
     /// Why nothing is heard from a member.
-    fn absence(&self, listed: &status::Server, address: IpAddr) -> Standing {
+    fn absence(&self, listed: &status::RaftPeer, address: IpAddr) -> RaftMemberState {
         if let Some(other) = self.own.iter().chain(&self.foreign).find(|view| view.address == address) {
             let (id, pod) = (other.status.server, other.pod);
-            return Standing::Silent { why: format!("pod {pod} answers at its address as another server, {id}") };
+            return RaftMemberState::Silent { why: format!("pod {pod} answers at its address as another server, {id}") };
         }
         let there = self.mute.iter().filter(|(answer, _)| answer.address == Some(address));
         let mute = there.max_by_key(|(answer, _)| answer.runs);
         let why = mute.map(|(answer, why)| format!("pod {}: {why}", answer.pod));
-        Standing::Silent { why: why.unwrap_or_else(|| format!("no pod of ovn-central is at {}", listed.address)) }
+        RaftMemberState::Silent { why: why.unwrap_or_else(|| format!("no pod of ovn-central is at {}", listed.address)) }
     }
 }
 
-fn member(leader: Option<View<'_>>, listed: &status::Server, view: &View<'_>) -> Standing {
+fn member(leader: Option<RaftView<'_>>, listed: &status::RaftPeer, view: &RaftView<'_>) -> RaftMemberState {
     let Some(leader) = leader else { return without_leader(view) };
     if view.status.server == leader.status.server {
-        return Standing::Leader;
+        return RaftMemberState::Leader;
     }
     if !view.follows(&leader) {
         return match (&view.status.role, &view.status.leader) {
-            (Role::Candidate, _) | (Role::Follower, Who::Unknown) => Standing::Candidate,
+            (Role::Candidate, _) | (Role::Follower, ServerRef::Unknown) => RaftMemberState::Candidate,
             (Role::Leader, _) => down(&format!("claims to lead in term {}", view.status.term)),
             (Role::Follower, other) => down(&format!("follows {}, in term {}", who(other), view.status.term)),
         };
@@ -69,27 +69,27 @@ fn member(leader: Option<View<'_>>, listed: &status::Server, view: &View<'_>) ->
         (Some(by_leader), _) if by_leader > timer => down(&format!("was last heard by the leader {}", ago(by_leader))),
         (None, _) => down("was never heard by the leader"),
         (_, Some(by_it)) if by_it > timer => down(&format!("last heard the leader {}", ago(by_it))),
-        (Some(_), _) => Standing::Follower,
+        (Some(_), _) => RaftMemberState::Follower,
     }
 }
 
-fn without_leader(view: &View<'_>) -> Standing {
+fn without_leader(view: &RaftView<'_>) -> RaftMemberState {
     match (&view.status.role, &view.status.leader) {
         (Role::Leader, _) => down(&format!("claims to lead in term {}, but too few follow it", view.status.term)),
-        (Role::Follower, Who::Other(_)) => Standing::Follower,
-        (Role::Follower, Who::Oneself | Who::Unknown) | (Role::Candidate, _) => Standing::Candidate,
+        (Role::Follower, ServerRef::Other(_)) => RaftMemberState::Follower,
+        (Role::Follower, ServerRef::Oneself | ServerRef::Unknown) | (Role::Candidate, _) => RaftMemberState::Candidate,
     }
 }
 
-fn down(says: &str) -> Standing {
-    Standing::Down { says: says.to_owned() }
+fn down(says: &str) -> RaftMemberState {
+    RaftMemberState::Down { says: says.to_owned() }
 }
 
-fn who(who: &Who) -> &str {
+fn who(who: &ServerRef) -> &str {
     match who {
-        Who::Oneself => "itself",
-        Who::Unknown => "no one",
-        Who::Other(short) => short,
+        ServerRef::Oneself => "itself",
+        ServerRef::Unknown => "no one",
+        ServerRef::Other(short) => short,
     }
 }
 

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use uuid::Uuid;
-use windlass_cluster::command::Ended;
-use windlass_cluster::exec::{Exec, Purpose};
+use windlass_cluster::command::CommandOutput;
+use windlass_cluster::exec::{CommandEffect, Exec};
 use windlass_cluster::views::{Conditions as _, Deployment, Node, Pod, PodSpec, Status, View as _};
 use windlass_cluster::{CallError, Cluster, NodeName, Query};
 use windlass_engine::ActivityError;
 
 use super::placement::{check_readable, selects};
-use super::raft::{Answer, Said};
+use super::raft::{PodReport, StatusResponse};
 use super::status::RaftStatus;
 use super::{Central, CentralNode, CentralPod, Database, OvnNamespace, Raft};
 
@@ -25,16 +25,16 @@ pub(super) const CENTRAL: &str = "ovn-central";
 const LIMIT: Duration = Duration::from_secs(10);
 
 /// More than any status; what is longer is something else.
-const MOST_BYTES: u64 = 64 << 10;
+const MAX_BYTES: u64 = 64 << 10;
 
 /// How often a guard that says no is asked again before it is believed: leaders are busy for moments.
-pub(super) const LOOKS: u32 = 5;
+pub(super) const POLLS: u32 = 5;
 
 /// How long between two looks.
 pub(super) const PAUSE: Duration = Duration::from_secs(2);
 
 /// What one look brings.
-pub(super) struct Look {
+pub(super) struct CentralObservation {
     pub(super) central: Central,
     /// Every node of the cluster.
     pub(super) nodes: Vec<Node>,
@@ -42,7 +42,7 @@ pub(super) struct Look {
     pub(super) deployment: Deployment,
 }
 
-impl Look {
+impl CentralObservation {
     pub(super) fn template(&self) -> &PodSpec {
         &self.deployment.spec.template.spec
     }
@@ -59,13 +59,13 @@ impl Central {
     }
 }
 
-pub(super) async fn look(cluster: &Cluster, namespace: &OvnNamespace) -> Result<Look, ActivityError> {
+pub(super) async fn look(cluster: &Cluster, namespace: &OvnNamespace) -> Result<CentralObservation, ActivityError> {
     let deployment = deployment(cluster, namespace).await?;
     let settings = CentralSettings::of(&deployment)?;
     let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
     let pods = pods(cluster, namespace, &nodes, &settings.node_ips).await?;
     let answers = join_all(Database::BOTH.map(|database| ask(cluster, namespace, database, &pods))).await;
-    let raft = |(database, answers): (Database, Result<Vec<Answer>, CallError>)| {
+    let raft = |(database, answers): (Database, Result<Vec<StatusResponse>, CallError>)| {
         Ok::<_, CallError>(Raft::of_cluster(database, None, &answers?))
     };
     let databases = Database::BOTH.into_iter().zip(answers).map(raft).collect::<Result<_, _>>()?;
@@ -78,7 +78,7 @@ pub(super) async fn look(cluster: &Cluster, namespace: &OvnNamespace) -> Result<
         pods,
         databases,
     };
-    Ok(Look { central, nodes, namespace: namespace.clone(), deployment })
+    Ok(CentralObservation { central, nodes, namespace: namespace.clone(), deployment })
 }
 
 /// One database as it is now; `known` is the cluster that it must be, if that is settled.
@@ -189,37 +189,37 @@ async fn ask(
     namespace: &OvnNamespace,
     database: Database,
     pods: &[CentralPod],
-) -> Result<Vec<Answer>, CallError> {
+) -> Result<Vec<StatusResponse>, CallError> {
     let each = pods.iter().map(|pod| async move {
         let said = if pod.runs {
             said(cluster, namespace, database, &pod.name).await?
         } else {
-            Said::Nothing("the pod is not running".to_owned())
+            PodReport::Nothing("the pod is not running".to_owned())
         };
-        Ok(Answer { pod: pod.name.clone(), address: pod.address, runs: pod.runs, said })
+        Ok(StatusResponse { pod: pod.name.clone(), address: pod.address, runs: pod.runs, said })
     });
     join_all(each).await.into_iter().collect()
 }
 
-async fn said(cluster: &Cluster, namespace: &OvnNamespace, database: Database, pod: &str) -> Result<Said, CallError> {
-    let status = match told(cluster, namespace, database, pod, "cluster/status").await? {
+async fn said(cluster: &Cluster, namespace: &OvnNamespace, database: Database, pod: &str) -> Result<PodReport, CallError> {
+    let status = match appctl(cluster, namespace, database, pod, "cluster/status").await? {
         Ok(text) => text,
-        Err(why) if why.lines().next() == Some(UNKNOWN_CLUSTER) => return Ok(Said::NotServed),
-        Err(why) => return Ok(Said::Nothing(why)),
+        Err(why) if why.lines().next() == Some(UNKNOWN_CLUSTER) => return Ok(PodReport::NotServed),
+        Err(why) => return Ok(PodReport::Nothing(why)),
     };
     let status = match RaftStatus::parse(&status) {
         Ok(status) => status,
-        Err(error) => return Ok(Said::Nothing(error.to_string())),
+        Err(error) => return Ok(PodReport::Nothing(error.to_string())),
     };
-    let storage = told(cluster, namespace, database, pod, "ovsdb-server/get-db-storage-status").await?;
-    Ok(storage.map_or_else(Said::Nothing, |storage| Said::Status(Box::new(status), storage)))
+    let storage = appctl(cluster, namespace, database, pod, "ovsdb-server/get-db-storage-status").await?;
+    Ok(storage.map_or_else(PodReport::Nothing, |storage| PodReport::Status(Box::new(status), storage)))
 }
 
 /// What a server says to a database's name that it does not serve.
 pub(super) const UNKNOWN_CLUSTER: &str = "unknown cluster";
 
 /// What a command told, or why it told nothing. Warnings beside an answer make it no answer: nobody knows what they mean for it.
-async fn told(
+async fn appctl(
     cluster: &Cluster,
     namespace: &OvnNamespace,
     database: Database,
@@ -227,19 +227,19 @@ async fn told(
     command: &str,
 ) -> Result<Result<String, String>, CallError> {
     let words = ["ovn-appctl", "-t", database.control(), command, database.schema()];
-    match cluster.exec(&exec(namespace, pod, &words, Purpose::Look)).await {
+    match cluster.exec(&exec(namespace, pod, &words, CommandEffect::Read)).await {
         Err(error) if error.is_forbidden() || error.is_unauthorized() => Err(error),
         Err(error) => Ok(Err(error.to_string())),
-        Ok(Ended { code: 0, stdout, stderr }) if stderr.is_empty() => {
+        Ok(CommandOutput { code: 0, stdout, stderr }) if stderr.is_empty() => {
             Ok(String::from_utf8(stdout).map_err(|_| format!("the output of {command} is not text")))
         }
-        Ok(ended) => Ok(Err(ended.in_words())),
+        Ok(ended) => Ok(Err(ended.describe())),
     }
 }
 
 /// A command in the container of ovn-central's pod.
-pub(super) fn exec<'a>(namespace: &'a OvnNamespace, pod: &'a str, words: &'a [&'a str], purpose: Purpose) -> Exec<'a> {
-    Exec { namespace: namespace.as_str(), pod, container: CENTRAL, words, purpose, limit: LIMIT, most_bytes: MOST_BYTES }
+pub(super) fn exec<'a>(namespace: &'a OvnNamespace, pod: &'a str, words: &'a [&'a str], effect: CommandEffect) -> Exec<'a> {
+    Exec { namespace: namespace.as_str(), pod, container: CENTRAL, words, effect, limit: LIMIT, max_bytes: MAX_BYTES }
 }
 
 #[cfg(test)]

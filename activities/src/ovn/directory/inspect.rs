@@ -6,8 +6,8 @@ use windlass_cluster::{Cluster, NodeName};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::DatabaseDirectory;
-use super::host::Host;
-use super::place::Place;
+use super::host::HostDisk;
+use super::location::DiskLocation;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::OvnNamespace;
 use crate::ovn::rbac::{REACH_DISK, READ_CENTRAL};
@@ -64,7 +64,7 @@ impl Activity for LookAtDirectory {
         let directory = DatabaseDirectory::read(cx.world(), &self.namespace, self.directory.as_ref()).await?;
         let place = self.place(&directory);
         place.check(cx.world(), &self.access).await?;
-        let host = Host::new(&cx, place, &self.access)?;
+        let host = HostDisk::new(&cx, place, &self.access)?;
         let found = found(&host, place).await;
         host.close(found).await
     }
@@ -84,12 +84,12 @@ impl ClusterActivity for LookAtDirectory {
 }
 
 impl LookAtDirectory {
-    fn place<'a>(&'a self, directory: &'a DatabaseDirectory) -> Place<'a> {
-        Place { node: &self.node, address: self.address, namespace: &self.namespace, directory }
+    fn place<'a>(&'a self, directory: &'a DatabaseDirectory) -> DiskLocation<'a> {
+        DiskLocation { node: &self.node, address: self.address, namespace: &self.namespace, directory }
     }
 }
 
-async fn found(host: &Host<'_>, place: Place<'_>) -> Result<DirectoryFound, ActivityError> {
+async fn found(host: &HostDisk<'_>, place: DiskLocation<'_>) -> Result<DirectoryFound, ActivityError> {
     host.open(place).await?;
     if !host.names("").await?.iter().any(|name| name == place.directory.name()) {
         return Ok(DirectoryFound { stale: Vec::new(), belongs_to: Vec::new() });

@@ -11,18 +11,18 @@ const TRIES: u32 = 5;
 const LONGEST_WISH: Duration = Duration::from_secs(10);
 
 /// Errors that tell what another try may bring.
-pub(super) trait Passing {
+pub(super) trait Retryable {
     /// What the error means for the attempt.
     fn verdict(&self) -> ActivityError;
 }
 
-impl Passing for CallError {
+impl Retryable for CallError {
     fn verdict(&self) -> ActivityError {
         classify(self)
     }
 }
 
-impl Passing for ActivityError {
+impl Retryable for ActivityError {
     fn verdict(&self) -> ActivityError {
         self.clone()
     }
@@ -35,8 +35,8 @@ macro_rules! patiently {
         let mut tried = 1;
         loop {
             match $read.await {
-                Err(error) if crate::preflight::facts::patience::may_pass(&error, tried) => {
-                    crate::preflight::facts::patience::pause($cx, &error, tried).await;
+                Err(error) if crate::preflight::facts::retry::may_pass(&error, tried) => {
+                    crate::preflight::facts::retry::pause($cx, &error, tried).await;
                     tried += 1;
                 }
                 outcome => break outcome,
@@ -48,13 +48,13 @@ pub(super) use patiently;
 
 /// Whether another try may bring what this one did not. `Unknown` is only said of writes, and no question here is one that
 /// changes anything.
-pub(super) fn may_pass(error: &impl Passing, tried: u32) -> bool {
+pub(super) fn may_pass(error: &impl Retryable, tried: u32) -> bool {
     let verdict = error.verdict();
     tried < TRIES && verdict.kind != FailureKind::Permanent && verdict.code != "unauthorized"
 }
 
 /// Waits before the next try, longer each time, and as long as the server asks for.
-pub(super) async fn pause(cx: &ActivityContext<Cluster>, error: &impl Passing, tried: u32) {
+pub(super) async fn pause(cx: &ActivityContext<Cluster>, error: &impl Retryable, tried: u32) {
     let wished = Duration::from_secs(error.verdict().retry_after_seconds.unwrap_or(0));
     cx.sleep(wished.clamp(Duration::from_secs(1), LONGEST_WISH) * tried).await;
 }

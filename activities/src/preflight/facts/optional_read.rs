@@ -1,11 +1,11 @@
 //! Reads that a preflight can do without: what they gave, or why they gave nothing.
 
-use windlass_cluster::{CallError, Failure};
+use windlass_cluster::{CallError, CallFailure};
 use windlass_engine::ActivityError;
 
 /// What an optional read gave.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub enum Look<T> {
+pub enum OptionalRead<T> {
     /// It was read.
     Seen(T),
     /// The cluster has no such thing.
@@ -15,7 +15,7 @@ pub enum Look<T> {
     Unreadable(String),
 }
 
-impl<T> Look<T> {
+impl<T> OptionalRead<T> {
     /// What was read, if it was.
     pub fn seen(&self) -> Option<&T> {
         match self {
@@ -39,19 +39,19 @@ impl<T> Look<T> {
             Ok(seen) => Ok(Self::Seen(seen)),
             Err(error) if error.is_not_found() => Ok(Self::Absent),
             Err(error) => match &error.failure {
-                Failure::Answered { status, .. } if status.code == 403 => {
+                CallFailure::Answered { status, .. } if status.code == 403 => {
                     Ok(Self::Unreadable(format!("permission missing: {}", error.call.permission())))
                 }
-                Failure::Answered { status, .. } if !matches!(status.code, 401 | 429 | 503 | 504) => {
+                CallFailure::Answered { status, .. } if !matches!(status.code, 401 | 429 | 503 | 504) => {
                     Ok(Self::Unreadable(error.to_string()))
                 }
-                Failure::Unreadable(_) => Ok(Self::Unreadable(error.to_string())),
-                Failure::Answered { .. }
-                | Failure::NotSent(_)
-                | Failure::Lost(_)
-                | Failure::TimedOut(_)
-                | Failure::NoCredentials(_)
-                | Failure::Fenced(_) => {
+                CallFailure::Unreadable(_) => Ok(Self::Unreadable(error.to_string())),
+                CallFailure::Answered { .. }
+                | CallFailure::NotSent(_)
+                | CallFailure::Lost(_)
+                | CallFailure::TimedOut(_)
+                | CallFailure::NoCredentials(_)
+                | CallFailure::Fenced(_) => {
                     // A question changes nothing, so an answer that was lost is asked for again.
                     let verdict = ActivityError::from(error);
                     Err(ActivityError::transient(&verdict.code, verdict.message))
@@ -61,7 +61,7 @@ impl<T> Look<T> {
     }
 }
 
-impl<T> Look<Vec<T>> {
+impl<T> OptionalRead<Vec<T>> {
     /// All that was read; nothing if it could not be.
     pub fn all(&self) -> &[T] {
         self.seen().map(Vec::as_slice).unwrap_or_default()
